@@ -14,7 +14,13 @@
 namespace kv739::client {
 namespace {
 
-absl::Status PrefixKey(absl::string_view prefix, std::string* key) {
+absl::Status PrefixKey(absl::string_view prefix, const kv::Request& request,
+                       std::string* key) {
+  // The server checks the size of a long key.
+  if (request.extension != nullptr) {
+    *key = kv::WithOwner(*key, absl::StrCat(prefix, kv::OwnerOfKey(*key)));
+    return absl::OkStatus();
+  }
   if (prefix.size() + key->size() > kv::kMaxKeyBytes) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the key has ", key->size(), " bytes, and the namespace's prefix adds ",
@@ -25,8 +31,10 @@ absl::Status PrefixKey(absl::string_view prefix, std::string* key) {
 }
 
 // No key is long enough to tell a longer bound from its start.
-std::string PrefixBound(absl::string_view prefix, absl::string_view bound) {
-  return absl::StrCat(prefix, bound).substr(0, kv::kMaxKeyBytes + 1);
+std::string PrefixBound(absl::string_view prefix, const kv::Request& request,
+                        absl::string_view bound) {
+  const kv::RequestLimits limits{.extended = request.extension != nullptr};
+  return absl::StrCat(prefix, bound).substr(0, limits.longest_key() + 1);
 }
 
 absl::Status PrefixPage(absl::string_view prefix, kv::Request* request) {
@@ -34,13 +42,13 @@ absl::Status PrefixPage(absl::string_view prefix, kv::Request* request) {
   absl::Status status;
   if (request->IsRange()) {
     if (scan->from.empty()) scan->from.push_back('\0');
-    scan->from = PrefixBound(prefix, scan->from);
+    scan->from = PrefixBound(prefix, *request, scan->from);
     scan->to = scan->to.empty() ? kv::PrefixEnd(prefix)
-                                : PrefixBound(prefix, scan->to);
+                                : PrefixBound(prefix, *request, scan->to);
   } else {
-    status = PrefixKey(prefix, &scan->prefix);
+    status = PrefixKey(prefix, *request, &scan->prefix);
     if (!scan->from.empty()) {
-      status.Update(PrefixKey(prefix, &scan->from));
+      status.Update(PrefixKey(prefix, *request, &scan->from));
       scan->slot = kv::HashSlotOf(scan->from);  // see kv::FirstSlotOfScan()
     }
   }
@@ -54,7 +62,7 @@ absl::Status AddKeyPrefix(absl::string_view prefix, kv::Request* request) {
   if (request->IsPaged()) return PrefixPage(prefix, request);
   absl::Status status;
   kv::ChangeEachKey(request, [&](std::string* key, kv::Step* /*step*/) {
-    status.Update(PrefixKey(prefix, key));
+    status.Update(PrefixKey(prefix, *request, key));
   });
   // The longer keys count towards the size of a transaction.
   if (request->IsTransaction() && request->bytes() > kv::kMaxTransactionBytes)

@@ -55,6 +55,7 @@ std::vector<kv::Request> RangeMerge::BeginRound(const kv::ClusterMap& map) {
   parts.reserve(groups.size());
   for (const auto& [group, slots] : groups) {
     kv::Request& part = parts.emplace_back(kv::RangeRequest(rest_, stale_));
+    part.extension = extension_;
     part.to_group = true;
     part.group = group;
     // Hash tags can put all keys into one group, which a second round shows.

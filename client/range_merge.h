@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,7 +25,9 @@ class RangeMerge {
   };
 
   explicit RangeMerge(const kv::Request& request)
-      : rest_(*request.scan), stale_(request.stale) {}
+      : rest_(*request.scan),
+        stale_(request.stale),
+        extension_(request.extension) {}
 
   // One request for each group that may have keys of the range.
   std::vector<kv::Request> BeginRound(const kv::ClusterMap& map);
@@ -42,6 +45,7 @@ class RangeMerge {
 
   kv::ScanRequest rest_;  // what the page does not cover yet
   const bool stale_;
+  const std::shared_ptr<const kv::Extension> extension_;
   std::vector<kv::ScanPage> round_;
   kv::ScanPage page_;
 };

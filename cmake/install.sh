@@ -21,7 +21,8 @@ declare -Ar PACKAGES=(
   [browser]='chromium chromium-driver'
   # For the long tests of Redis clients; and the npm packages that are installed below.
   [redis_clients]='python3-django-redis python3-limits ruby-redis ruby-activesupport php-cli php-redis
-    nodejs'
+    nodejs ruby-sidekiq python3-celery python3-rq php-illuminate-queue php-illuminate-redis
+    php-illuminate-events php-symfony-lock php-symfony-cache'
   # For the long tests of the Helm chart; and the programs of conda-forge below.
   [kubernetes]='iproute2 python3-yaml'
   [bench]='python3 valgrind'

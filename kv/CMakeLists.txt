@@ -12,6 +12,11 @@ if(KV739_CLIENT_ONLY)
   return()
 endif()
 
+file(GLOB collection_sources CONFIGURE_DEPENDS collection/*.cc)
+kv739_library(kv739_collection ${collection_sources})
+kv739_unity(kv739_collection)
+target_link_libraries(kv739_collection PUBLIC kv739_ring absl::node_hash_map)
+
 # Escaping and UTF-8 checks, which run for each key; sizes and durations.
 kv739_library(kv739_text text/text.cc text/units.cc)
 kv739_unity(kv739_text)

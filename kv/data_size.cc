@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/base/page_key.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 
@@ -95,7 +96,7 @@ class SizeSampler {
         sample.next_key = std::string(at->key());
         break;
       }
-      ++sample.all.keys;
+      if (!IsPageKey(key)) ++sample.all.keys;
       sample.all.bytes += key.size() + value.bytes.size();
       at->Next();
     }

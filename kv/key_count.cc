@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/key_selection.h"
 
 namespace kv739::kv {
 
@@ -23,18 +24,18 @@ absl::StatusOr<bool> KeyCount::Step(uint64_t bytes) {
     cursor_ = view_->NewCursor(SlotBegin(group_, 0),
                                SlotBegin(group_, kSlotCount), CacheUse::kLeave);
   }
+  const KeySelection selection(request_.scope.prefix, KeyKinds::kPages);
   for (uint64_t read = 0; slot_ < kSlotCount; ++slot_, within_slot_ = false) {
     if (!IsWanted(slot_)) continue;
     if (read >= bytes) return false;
-    const std::string start = SlotBegin(group_, slot_) + request_.scope.prefix;
+    const std::string start = SlotBegin(group_, slot_);
     if (!std::exchange(within_slot_, true)) {
-      cursor_->Seek(start);
+      cursor_->Seek(start + selection.first());
       read += kSeekCost;
     }
     const Millis now =
         SlotClock(table_.get(), static_cast<Slot>(slot_), request_.now);
-    for (; cursor_->Valid() && absl::StartsWith(cursor_->key(), start);
-         cursor_->Next()) {
+    while (cursor_->Valid() && absl::StartsWith(cursor_->key(), start)) {
       uint32_t slot = 0;
       absl::string_view key;
       StoredValue value;
@@ -42,12 +43,16 @@ absl::StatusOr<bool> KeyCount::Step(uint64_t bytes) {
           !DecodeValueRecord(cursor_->key(), cursor_->value(), &value)) {
         return Damaged(group_, "value");
       }
-      if (!value.IsDue(now)) checksum_.Add(key, value.ItemAt(now));
       read += kKeyCost + value.bytes.size();
-      if (read >= bytes) {
+      if (selection.Has(key)) {
+        if (!value.IsDue(now)) checksum_.Add(key, value.ItemAt(now));
         cursor_->Next();
-        return false;
+      } else if (const std::optional<std::string> next = selection.After(key)) {
+        cursor_->Seek(start + *next);
+      } else {
+        break;
       }
+      if (read >= bytes) return false;
     }
     if (!cursor_->status().ok()) return cursor_->status();
   }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "kv/base/page_key.h"
+#include "kv/collection/root.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -128,6 +130,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     if (old.expiry != 0 && RemovesOldExpiries()) {
       batch_->Delete(ExpiryKey(group_, item->slot(), old.expiry, item->key()));
     }
+    if (IsCollection(old.type)) NoteCollection(item->key(), old, {});
     if (!KV739_PLANTED(C7_delete_not_done)) item->Remove();
     if (KV739_PLANTED(H1_deletes_not_in_changes)) return;
     return Record(
@@ -138,7 +141,13 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
   const bool touches = mutation.effect == Effect::kTouch;
   const bool sets_expiry = touches || write.options.Has(Option::kTtl);
   StoredValue value{write.version, write.operand};
-  if (write.options.Has(Option::kHash)) value.type = ValueType::kHash;
+  if (write.options.Has(Option::kHash)) {
+    value.type = TypeOfMarkedValue(write.operand);
+  }
+  if (!touches && (IsCollection(old.type) || IsCollection(value.type)))
+      [[unlikely]] {
+    NoteCollection(item->key(), old, value);
+  }
   Millis now = 0;
   if (sets_expiry || old.expiry != 0) [[unlikely]] {
     now = ClockOf(*item);
@@ -184,6 +193,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
 
 void KeyWriter::RemoveExpired(Item* item, Version stamp) {
   const Version serial = TakeVersions(stamp);
+  NoteCollection(item->key(), item->stored(), {});
   item->Remove();
   index_.Set(item->key(), /*exists=*/false);
   ++expired_keys_;
@@ -210,6 +220,42 @@ absl::Status KeyWriter::Expire(const Expire::Key& due, bool has_intent,
   return status;
 }
 
+absl::Status KeyWriter::CollectPage(
+    const std::string& key, absl::FunctionRef<bool(absl::string_view)> is_held,
+    Version stamp) {
+  if (!IsPageKey(key) || is_held(key)) return absl::OkStatus();
+  Item* const page = pending_.Name(key);
+  if (!Serves(*page)) return absl::OkStatus();
+  if (const std::optional<std::string> root_key = RootOfPage(key)) {
+    Item* const root = pending_.Name(*root_key);
+    absl::Status status = Read(root);
+    if (!status.ok()) return status;
+    const uint64_t id = PageIdOf(root->stored().type, root->value());
+    if (is_held(*root_key) ||
+        (id == IdOfPage(key) &&
+         !KV739_PLANTED(Y4_collection_trusts_the_leader))) {
+      return status;
+    }
+  } else if (IdOfPage(key) != kMessagesId) {
+    return absl::OkStatus();
+  }
+  const Version serial = TakeVersions(stamp);
+  page->Remove();
+  Record(*page, serial, {{.version = serial}, FeedEvent::Kind::kDelete}, true);
+  return absl::OkStatus();
+}
+
+void KeyWriter::NoteCollection(absl::string_view key, const StoredValue& old,
+                               const StoredValue& value) {
+  if (collection_changes_ == nullptr) return;
+  if (IsCollection(value.type)) collection_changes_->written.emplace_back(key);
+  const uint64_t id = PageIdOf(old.type, old.bytes);
+  if (id == 0 || id == PageIdOf(value.type, value.bytes)) return;
+  std::string& start = collection_changes_->dropped.emplace_back(
+      PageKey(OwnerOfKey(key), id, 0));
+  start.resize(start.size() - sizeof(uint64_t));
+}
+
 absl::Status KeyWriter::Reindex(const std::vector<std::string>& keys) {
   for (const std::string& key : keys) pending_.Name(key)->Want();
   pending_.ReadTogether(engine_);
@@ -225,7 +271,10 @@ absl::Status KeyWriter::Reindex(const std::vector<std::string>& keys) {
 void KeyWriter::Record(const Item& item, Version serial, FeedEvent event,
                        bool has_event) {
   event.key = item.key();
-  if (has_event && feed_.table().Covers(event.key)) {
+  // Only backups and subscribers of messages read the events of pages.
+  if (has_event && feed_.table().Covers(OwnerOfKey(event.key)) &&
+      (!IsPageKey(event.key) || IsTransientKey(event.key) ||
+       !feed_.table().named().empty())) {
     feed_.Add(serial, event, batch_);
   }
   if (slots_ == nullptr) return;

@@ -14,7 +14,9 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "kv/base/page_key.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/feed/feed_writer.h"
 #include "kv/format/records.h"
@@ -28,6 +30,14 @@ namespace kv739::kv {
 
 // The earliest expiry that each slot's index has got, on the slot's clock.
 using NewExpiries = absl::flat_hash_map<Slot, Millis>;
+
+// What the leader learns of collections while it applies entries. It is not
+// replicated, and may name changes that were rolled back.
+struct CollectionChanges {
+  std::vector<std::string> written;  // roots
+  // The start of the keys of pages whose root was deleted or replaced.
+  std::vector<std::string> dropped;
+};
 
 class KeyWriter {
  public:
@@ -77,6 +87,11 @@ class KeyWriter {
   Version last_shortened() const { return last_shortened_; }
   NewExpiries TakeNewExpiries() { return std::exchange(new_expiries_, {}); }
 
+  // Null: they are not wanted.
+  void NoteCollectionsIn(std::shared_ptr<CollectionChanges> changes) {
+    collection_changes_ = std::move(changes);
+  }
+
   void SetClock(Millis now, raft::Index index);
   // The state was replaced, or a batch was rolled back.
   void ForgetTouches() { last_shortened_ = meta_.last_version; }
@@ -110,7 +125,7 @@ class KeyWriter {
   // Whether the events of a put or delete depend on the key's old value.
   bool EventNeedsOldValue(absl::string_view key, bool deletes) const {
     return feed_.subscribed() && (deletes || clock_.has_expiries) &&
-           feed_.table().Covers(key);
+           feed_.table().Covers(OwnerOfKey(key));
   }
 
   // `read`: every replica has read the item. What is written must not depend on
@@ -120,6 +135,11 @@ class KeyWriter {
   void RemoveExpired(Item* item, Version stamp);
   // One key of an Expire entry. `has_intent` postpones it.
   absl::Status Expire(const Expire::Key& due, bool has_intent, Version stamp);
+  // One page of a CollectPages entry. `is_held` says whether a key has an
+  // intent.
+  absl::Status CollectPage(const std::string& key,
+                           absl::FunctionRef<bool(absl::string_view)> is_held,
+                           Version stamp);
   // Makes the key index agree with the values of these keys.
   absl::Status Reindex(const std::vector<std::string>& keys);
 
@@ -129,6 +149,8 @@ class KeyWriter {
   void Record(const Item& item, Version serial, FeedEvent event,
               bool has_event);
   void NoteExpiry(Slot slot, Millis expiry);
+  void NoteCollection(absl::string_view key, const StoredValue& old,
+                      const StoredValue& value);
 
   const Engine& engine_;
   const raft::GroupId group_;
@@ -142,6 +164,7 @@ class KeyWriter {
   ClockState clock_;
   ClockState clock_before_;
   NewExpiries new_expiries_;
+  std::shared_ptr<CollectionChanges> collection_changes_;
   uint64_t expired_keys_ = 0;  // since the process started
   uint64_t expired_keys_before_ = 0;
   Version last_shortened_ = 0;

@@ -90,6 +90,7 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kDecide:
     case Action::kBackup:
     case Action::kQueue:
+    case Action::kAwait:
     case Action::kOpenSession:
     case Action::kScan:
     case Action::kRange:

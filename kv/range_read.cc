@@ -72,7 +72,8 @@ absl::Status RangeRead::Open() {
   absl::Status status = rules_.Read(*view_, group_, request_);
   if (!status.ok()) return status;
   for (const absl::string_view key : rules_.held_keys()) {
-    if (InRange(key) && (!first_intent_ || before_(key, *first_intent_))) {
+    if (InRange(key) && !IsHidden(key) &&
+        (!first_intent_ || before_(key, *first_intent_))) {
       first_intent_ = key;
     }
   }
@@ -117,13 +118,26 @@ bool RangeRead::InRange(absl::string_view key) const {
   return key >= request_.from && (request_.to.empty() || key < request_.to);
 }
 
+bool RangeRead::IsHidden(absl::string_view key) const {
+  return !IsOfKinds(key, std::min(request_.kinds, KeyKinds::kLong));
+}
+
+// All longer keys with the same start are hidden too.
+void RangeRead::SkipHidden(size_t key_start) {
+  while (cursor_->Valid() && IsHidden(cursor_->key().substr(key_start))) {
+    const std::string start(cursor_->key().substr(0, key_start + kMaxKeyBytes));
+    cursor_->Seek(request_.reverse ? start + '\0' : PrefixEnd(start));
+  }
+}
+
 absl::Status RangeRead::SearchSlot() {
   const uint32_t slot = *slot_;
   const bool from_end = request_.reverse && request_.to.empty();
   cursor_->Seek(SlotBegin(group_, from_end ? slot + 1 : slot) +
                 (request_.reverse ? request_.to : request_.from));
   uint32_t at = 0;
-  for (; cursor_->Valid(); cursor_->Next(), ++work_) {
+  const size_t key_start = SlotBegin(group_, slot).size();
+  for (; SkipHidden(key_start), cursor_->Valid(); cursor_->Next(), ++work_) {
     absl::string_view key;
     if (!ParseDataKey(cursor_->key(), &at, &key) || at >= kSlotCount) {
       return Damaged(group_, "key");
@@ -152,6 +166,7 @@ absl::StatusOr<std::optional<std::string>> RangeRead::NextKey() {
     if (found_.empty()) return std::nullopt;
     return std::move(found_.extract(found_.begin()).value());
   }
+  SkipHidden(kIndexKeyStart);
   if (!cursor_->status().ok()) return cursor_->status();
   if (!cursor_->Valid()) return std::nullopt;
   std::string key(cursor_->key().substr(kIndexKeyStart));

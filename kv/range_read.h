@@ -57,6 +57,8 @@ class RangeRead {
   absl::Status ChooseMethod();
   void OpenCursor(const std::string& begin, const std::string& end);
   bool InRange(absl::string_view key) const;
+  bool IsHidden(absl::string_view key) const;
+  void SkipHidden(size_t key_start);
   bool UsesIndex() const { return page_.method == RangeMethod::kIndex; }
 
   // Adds the first keys of `slot_` to `found_`, and moves on to another slot.

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/key_selection.h"
 #include "kv/page_rules.h"
 #include "kv/slots/slot_page.h"
 #include "kv/slots/slots.h"
@@ -26,6 +27,7 @@ class Pager {
       : view_(view),
         group_(group),
         request_(request),
+        selection_(request.prefix, request.kinds),
         page_(page),
         max_keys_(request.key_limit()),
         max_bytes_(request.byte_limit()),
@@ -50,7 +52,7 @@ class Pager {
     const Place start(request_.slot, request_.from);
     for (const absl::string_view key : rules_.held_keys()) {
       const Place place(SlotOf(rules_.function(), key), key);
-      if (absl::StartsWith(key, request_.prefix) && place >= start &&
+      if (selection_.Has(key) && place >= start &&
           place.first < request_.end_slot && (!intent_ || place < *intent_)) {
         intent_ = place;
       }
@@ -60,7 +62,7 @@ class Pager {
   absl::Status Collect() {
     // What ends the page sooner says where.
     EndAt(request_.end_slot, "");
-    if (!Seek(request_.slot, std::max(request_.from, request_.prefix))) {
+    if (!Seek(request_.slot, std::max(request_.from, selection_.first()))) {
       return absl::OkStatus();
     }
     uint32_t slot = request_.slot;
@@ -69,15 +71,20 @@ class Pager {
       absl::string_view key;
       if (!ParseDataKey(cursor_->key(), &at, &key))
         return Damaged(group_, "key");
-      if (at != slot && key < request_.prefix) {
+      if (at != slot && key < selection_.first()) {
         slot = at;
-        if (!Seek(slot, request_.prefix)) break;
+        if (!Seek(slot, selection_.first())) break;
         continue;
       }
       slot = at;
-      if (!absl::StartsWith(key, request_.prefix)) {
-        // Beyond all that begin with it.
-        if (++slot >= request_.end_slot || !Seek(slot, request_.prefix)) break;
+      if (!selection_.Has(key)) {
+        // A page cannot end here: clients find a position's slot from its key.
+        if (const std::optional<std::string> next = selection_.After(key)) {
+          cursor_->Seek(SlotBegin(group_, slot) + *next);
+        } else if (++slot >= request_.end_slot ||
+                   !Seek(slot, selection_.first())) {
+          break;
+        }
         continue;
       }
       if (intent_ && *intent_ <= Place(slot, key)) return absl::OkStatus();
@@ -106,7 +113,7 @@ class Pager {
   bool Seek(uint32_t slot, const std::string& from) {
     if (page_->seeks == kMaxScanSeeks ||
         (page_->seeks > 0 && request_.out_of_time && request_.out_of_time())) {
-      EndAt(slot, from == request_.prefix ? "" : from);
+      EndAt(slot, from == selection_.first() ? "" : from);
       return false;
     }
     ++page_->seeks;
@@ -152,6 +159,7 @@ class Pager {
   const View& view_;
   const GroupId group_;
   const ScanRequest& request_;
+  const KeySelection selection_;
   ScanPage* const page_;
   const uint64_t max_keys_;
   const uint64_t max_bytes_;

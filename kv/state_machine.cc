@@ -187,6 +187,9 @@ class StateMachineImpl : public StateMachine {
     return read;
   }
   NewExpiries TakeNewExpiries() override { return keys_.TakeNewExpiries(); }
+  void NoteCollectionsIn(std::shared_ptr<CollectionChanges> changes) override {
+    keys_.NoteCollectionsIn(std::move(changes));
+  }
   void KeepEvents(bool keep) override { keys_.feed().KeepEvents(keep); }
   std::vector<StoredEvent> TakeEvents() override {
     return keys_.feed().TakeEvents();
@@ -470,6 +473,9 @@ class StateMachineImpl : public StateMachine {
     if (const auto* expire = std::get_if<Expire>(&*control)) {
       return ExpireKeys(*expire, command.stamp);
     }
+    if (const auto* collect = std::get_if<CollectPages>(&*control)) {
+      return Collect(*collect, command.stamp);
+    }
     if (const auto* forget = std::get_if<Forget>(&*control)) {
       for (const raft::Index index : forget->decisions) {
         transactions_->RemoveDecision(index, batch_.get());
@@ -500,6 +506,17 @@ class StateMachineImpl : public StateMachine {
     } else if (const auto* sweep = std::get_if<SweepIndex>(&*control)) {
       keys_.index().Advance(*sweep);
       return keys_.Reindex(sweep->keys);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Collect(const CollectPages& pages, Version stamp) {
+    const auto is_held = [this](absl::string_view key) {
+      return transactions_->intents().Blocks({key, true});
+    };
+    for (const std::string& key : pages.keys) {
+      absl::Status status = keys_.CollectPage(key, is_held, stamp);
+      if (!status.ok()) return status;
     }
     return absl::OkStatus();
   }
@@ -608,6 +625,8 @@ class StateMachineImpl : public StateMachine {
       old = {};
       if (all_read) keys_.RemoveExpired(&item, command.stamp);
     }
+    const bool is_root = IsCollection(old.type);
+    if (is_root) old = {.existed = true};
     old = command.old.value_or(old);
     const Action action = ActionOf(command);
     const bool tells =
@@ -618,6 +637,7 @@ class StateMachineImpl : public StateMachine {
         !(KV739_PLANTED(C6_stale_compare) && item.version() > *expected)) {
       result->code = ApplyCode::kCompareFailed;
       result->version = item.version();
+      if (is_root) return absl::OkStatus();
       result->old_value = std::string(item.value());
       result->type = item.stored().type;
       return absl::OkStatus();

@@ -142,6 +142,8 @@ class StateMachine : public StateReader {
                                         const ReadTime& time) const = 0;
   // What was applied since the last call. See FeedWriter::KeepEvents().
   virtual NewExpiries TakeNewExpiries() = 0;
+  virtual void NoteCollectionsIn(
+      std::shared_ptr<CollectionChanges> changes) = 0;
   virtual void KeepEvents(bool keep) = 0;
   virtual std::vector<StoredEvent> TakeEvents() = 0;
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "kv/base/page_key.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 
@@ -10,7 +11,9 @@ namespace kv739::kv {
 namespace {
 
 Usage UsageOf(absl::string_view key, std::optional<size_t> value_bytes) {
-  return value_bytes ? Usage{1, key.size() + *value_bytes} : Usage();
+  if (!value_bytes || IsTransientKey(key)) return {};
+  return IsPageKey(key) ? Usage{0, *value_bytes}
+                        : Usage{1, key.size() + *value_bytes};
 }
 
 }  // namespace
@@ -22,15 +25,20 @@ UsageCount::UsageCount(std::unique_ptr<View> view, raft::GroupId group,
       group_(group),
       table_(std::move(table)),
       prefixes_(std::move(prefixes)),
-      next_(SlotBegin(group, 0)) {}
+      next_(SlotBegin(group, 0)) {
+  for (const PrefixUsage& one : prefixes_) {
+    starts_.push_back(one.prefix);
+    starts_.push_back(absl::StrCat(kPagePrefix, one.prefix));
+  }
+  std::ranges::sort(starts_);
+}
 
 std::string UsageCount::SkipFrom(uint32_t slot, absl::string_view key) const {
-  const auto next = std::ranges::partition_point(
-      prefixes_, [key](const PrefixUsage& one) { return one.prefix <= key; });
-  if (next != prefixes_.end() && table_->served[slot]) {
-    return SlotBegin(group_, slot) + next->prefix;
+  const auto next = std::ranges::upper_bound(starts_, key);
+  if (next != starts_.end() && table_->served[slot]) {
+    return SlotBegin(group_, slot) + *next;
   }
-  return SlotBegin(group_, slot + 1) + prefixes_.front().prefix;
+  return SlotBegin(group_, slot + 1) + starts_.front();
 }
 
 // Each step has a cursor of its own, because a cursor keeps files on the disk.
@@ -48,9 +56,14 @@ absl::StatusOr<bool> UsageCount::Step(uint64_t work) {
     if (!ParseDataKey(at->key(), &slot, &key) || slot >= kSlotCount) {
       return Damaged(group_, "key");
     }
-    PrefixUsage* const counted = FindByPrefix(prefixes_, key);
+    PrefixUsage* const counted = FindByPrefix(prefixes_, OwnerOfKey(key));
     if (counted == nullptr || !table_->served[slot]) {
-      at->Seek(SkipFrom(slot, key));
+      // A page's id may complete a prefix that its owner lacks.
+      const bool is_among_counted =
+          IsPageKey(key) &&
+          FindByPrefix(prefixes_, key.substr(kPagePrefix.size())) != nullptr;
+      is_among_counted && table_->served[slot] ? at->Next()
+                                               : at->Seek(SkipFrom(slot, key));
       continue;
     }
     StoredValue value;
@@ -74,7 +87,7 @@ void UsageTracker::AddBatch(const Engine& engine, const PendingWrites& writes) {
   if (prefixes_.empty()) return;
   writes.ForEachChanged([&](const PendingWrites::Item& item) {
     const absl::string_view key = item.key();
-    const PrefixUsage* const tracked = FindByPrefix(prefixes_, key);
+    const PrefixUsage* const tracked = FindByPrefix(prefixes_, OwnerOfKey(key));
     if (tracked == nullptr) return;
     const auto before = PendingWrites::SizeBefore(engine, item);
     if (!before.ok()) {

@@ -45,6 +45,7 @@ class UsageCount {
   const raft::GroupId group_;
   const std::shared_ptr<const SlotTable> table_;
   std::vector<PrefixUsage> prefixes_;
+  std::vector<std::string> starts_;  // of their keys and pages, sorted
   std::string next_;
 };
 

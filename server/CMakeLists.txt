@@ -64,17 +64,18 @@ kv739_library(kv739_gateway ${gateway_sources})
 kv739_unity(kv739_gateway MERGE ALL)
 target_sources(kv739_gateway PRIVATE ${assets})
 set_source_files_properties(${assets} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
-target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_json kv739_server
+target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_collection kv739_json kv739_server
   nlohmann_json::nlohmann_json)
 
 # The Redis front end.
 file(GLOB redis_sources CONFIGURE_DEPENDS frontend/redis/protocol/*.cc frontend/redis/engine/*.cc
-  frontend/redis/commands/*.cc frontend/redis/script/*.cc frontend/redis/*.cc)
+  frontend/redis/commands/*.cc frontend/redis/script/*.cc frontend/redis/queues/*.cc
+  frontend/redis/messages/*.cc frontend/redis/*.cc)
 kv739_library(kv739_redis ${redis_sources})
 kv739_unity(kv739_redis)
 kv739_no_exceptions(kv739_redis)
-target_link_libraries(kv739_redis PUBLIC kv739_server
-  PRIVATE absl::cleanup absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
+target_link_libraries(kv739_redis PUBLIC kv739_server kv739_collection
+  PRIVATE absl::cleanup absl::int128 absl::random_random absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
 
 kv739_library(kv739_main main.cc node.cc)
 kv739_unity(kv739_main)

@@ -46,8 +46,9 @@ void BaseCopier::Send(uint32_t slot, const std::string& from) {
   }
   sent_at_ = cluster_.now();
   const bool stale = !asks_leader_ && !options_.from_leaders;
-  call_ = cluster_.Send(kv::ScanPageRequest(std::move(scan), stale),
-                        kPageTimeoutMs);
+  kv::Request request = kv::ScanPageRequest(std::move(scan), stale);
+  request.extension = kv::Extend({kv::KeyKinds::kPages});
+  call_ = cluster_.Send(std::move(request), kPageTimeoutMs);
 }
 
 // The events begin at the chain's start, so an older page would leave a gap.

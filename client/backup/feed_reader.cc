@@ -113,6 +113,7 @@ void FeedReader::Poll(raft::GroupId group, Feed* feed) {
                                   .after = ReadOf(group),
                                   .for_backup = true});
   request.to_group = true;
+  request.extension = kv::Extend({kv::KeyKinds::kPages});
   request.group = group;
   feed->call = cluster_.Send(std::move(request), kFeedTimeoutMs);
 }

@@ -159,7 +159,8 @@ class RestoreRun {
     const std::string value = kv::EncodeHash({{"f", "v"}});  // fits each type
     never.branches[kv::kThen] = {
         {kv::Action::kPut, key, value, survey.options}};
-    absl::StatusOr<kv::Request> request = kv::TransactionRequest(never);
+    absl::StatusOr<kv::Request> request =
+        kv::TransactionRequest(never, survey.extended ? kv::Extend() : nullptr);
     if (!request.ok()) return request.status();
     Call call = cluster_.Send(*std::move(request), kProbeTimeoutMs);
     while (!call.done()) {
@@ -169,7 +170,9 @@ class RestoreRun {
     const kv::Result result = call.Take();
     if (result.code != kv::Code::kUnsupported) return absl::OkStatus();
     return absl::FailedPreconditionError(absl::StrCat(
-        "the backup has keys with ", survey.options.newest().phrase,
+        "the backup has keys with ",
+        survey.extended ? "a collection or a long name"
+                        : survey.options.newest().phrase,
         ", such as \"", absl::Utf8SafeCHexEscape(key), "\": ", result.message));
   }
 

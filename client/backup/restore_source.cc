@@ -34,16 +34,20 @@ std::string InMebibytes(double bytes) {
 
 absl::Status CheckLimits(const RestoredKey& key,
                          const kv::ClusterFacts& target) {
-  const kv::RequestLimits limits{target.max_key_bytes, target.max_value_bytes,
-                                 target.portable_keys};
+  const kv::RequestLimits limits{.max_key_bytes = target.max_key_bytes,
+                                 .max_value_bytes = target.max_value_bytes,
+                                 .portable_keys = target.portable_keys,
+                                 .extended = true};
+  const absl::string_view owner = kv::OwnerOfKey(key.key);
+  const bool is_tree = kv::IsPageKey(key.key) || kv::IsCollection(key.type);
   absl::Status status =
-      kv::ValidateSizes(key.key.size(), key.value.size(), limits);
+      kv::ValidateSizes(owner.size(), is_tree ? 0 : key.value.size(), limits);
   if (status.ok() && limits.portable_keys) {
-    status = kv::ValidateStep({.key = std::string(key.key)}, limits);
+    status = kv::ValidateStep({.key = std::string(owner)}, limits);
   }
   if (status.ok()) return status;
   return absl::FailedPreconditionError(absl::StrCat(
-      "the cluster would reject ", InQuotes(key.key), ": ", status.message()));
+      "the cluster would reject ", InQuotes(owner), ": ", status.message()));
 }
 
 // Where the versions of the chain's cluster stand now, in milliseconds, if they
@@ -211,9 +215,11 @@ absl::Status RestoreSource::Read(
 }
 
 bool RestoreSource::Map(const Record& record, RestoredKey* out) {
-  if (!absl::StartsWith(record.key, source_prefix_)) return false;
+  const absl::string_view owner = kv::OwnerOfKey(record.key);
+  if (!absl::StartsWith(owner, source_prefix_)) return false;
   key_ = description_.prefix;
-  absl::StrAppend(&key_, record.key.substr(source_prefix_.size()));
+  absl::StrAppend(&key_, owner.substr(source_prefix_.size()));
+  if (kv::IsPageKey(record.key)) key_ = kv::WithOwner(record.key, key_);
   *out = {record.item(), key_, kv::SlotOf(function_, key_), record.slot};
   out->version = 0;
   if (record.expiry != 0) {
@@ -252,14 +258,18 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
           return absl::OkStatus();
         }
         const uint64_t bytes = key.key.size() + key.value.size();
-        ++survey.keys;
+        if (!kv::IsPageKey(key.key)) ++survey.keys;
         survey.bytes += bytes;
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
         of_target.Add(key.key, key);
         const kv::Options options = kv::PutOptions(key);
-        if (options.level() > survey.options.level()) {
-          survey.options = options;
-          survey.example = std::string(key.key);
+        if (!survey.extended) {
+          survey.extended =
+              key.key.size() > kv::kMaxKeyBytes || kv::IsCollection(key.type);
+          if (survey.extended || options.level() > survey.options.level()) {
+            survey.options = options;
+            survey.example = std::string(kv::OwnerOfKey(key.key));
+          }
         }
         return CheckLimits(key, target);
       });

@@ -30,6 +30,7 @@ struct SourceSurvey {
   kv::KeySum persistent;  // what the target must come to
   kv::Options options;    // of the put that needs the highest feature level
   std::string example;    // its key; empty: no put needs a level
+  bool extended = false;  // there is a collection or a long key
 };
 
 class RestoreSource {

@@ -42,6 +42,9 @@ absl::Status RestoreTarget::Scan(uint32_t page_keys, Visit visit) {
   kv::Request first = kv::ScanPageRequest(
       {.prefix = restore_.prefix, .max_keys = page_keys, .keys_only = true});
   first.restore = restore_.id;
+  // Pages that wait to be collected do not keep a restore from beginning.
+  first.extension = kv::Extend(
+      {restore_.id == 0 ? kv::KeyKinds::kLong : kv::KeyKinds::kPages});
   kv::KeyWalk walk(kv::KeyWalk::Kind::kList, std::move(first));
   walk.SelectSlots(facts_.function,
                    [this](kv::Slot slot) { return IsScanned(slot); });

@@ -59,7 +59,7 @@ absl::Status RestoreWriter::Send(InFlight* flight) {
                                1, kv::kMaxTtl));
   }
   absl::StatusOr<kv::Request> request =
-      kv::TransactionRequest(batch.transaction);
+      kv::RequestExtendedAsNeeded(batch.transaction);
   if (!request.ok()) return request.status();
   request->restore = restore_;
   flight->call = cluster_.Send(*std::move(request), kBatchTimeoutMs);

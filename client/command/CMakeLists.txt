@@ -34,7 +34,7 @@ file(GLOB transfer_commands CONFIGURE_DEPENDS transfer/export.cc transfer/import
 list(REMOVE_ITEM record_sources ${bulk_sources} ${transfer_commands})
 kv739_library(kv739_records ${record_sources})
 kv739_unity(kv739_records)
-target_link_libraries(kv739_records PUBLIC kv739_text kv739_ring absl::status absl::statusor
+target_link_libraries(kv739_records PUBLIC kv739_text kv739_collection absl::status absl::statusor
   nlohmann_json::nlohmann_json)
 file(GLOB redis_sources CONFIGURE_DEPENDS transfer/redis/*.cc)
 kv739_library(kv739_redis_source ${redis_sources})

@@ -51,7 +51,8 @@ Slot TagSlotOf(absl::string_view key);
 //  10  queues for locks; the expiry index is swept; full session tables drop
 //      old answers first; the map knows which groups never had a slot; servers
 //      connect only to neighbors; reads across groups start with a peek
-inline constexpr uint32_t kFeatureLevel = 10;
+//  11  collections, long keys, reservations, and waiting for a collection
+inline constexpr uint32_t kFeatureLevel = 11;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -63,13 +64,33 @@ inline constexpr uint32_t kValueTypeLevel = 9;
 inline constexpr uint32_t kBudgetLevel = 10;
 inline constexpr uint32_t kNeighborLevel = 10;
 inline constexpr uint32_t kPeekLevel = 10;
+inline constexpr uint32_t kCollectionLevel = 11;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {
   kBytes = 0,
   kHash = 1,  // see kv/request/hash_value.h
-  kLast = kHash,
+  // Roots of collections; see kv/collection/collection.h.
+  kLargeHash = 2,
+  kList = 3,
+  kSet = 4,
+  kSortedSet = 5,
+  kStream = 6,
+  kLast = kStream,
 };
+constexpr bool IsCollection(ValueType type) { return type > ValueType::kHash; }
+// As Redis's TYPE names it.
+constexpr const char* NameOf(ValueType type) {
+  constexpr const char* kNames[] = {"string", "hash", "hash",  "list",
+                                    "set",    "zset", "stream"};
+  return kNames[static_cast<size_t>(type)];
+}
+// Clients see a type that is newer than their feature level as plain bytes.
+constexpr ValueType TypeForClient(ValueType type, uint32_t level) {
+  return level >= (IsCollection(type) ? kCollectionLevel : kValueTypeLevel)
+             ? type
+             : ValueType::kBytes;
+}
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the
 // upper 48 bits and a counter in the lower 16. Rises with every write of a
@@ -97,6 +118,8 @@ inline constexpr size_t kMostServersOfFullMesh = 15;
 // a rule of the replicas, which refuse to let an append pass it.
 inline constexpr uint32_t kMaxKeyBytes = 256;
 inline constexpr uint32_t kMaxValueBytes = 1'024'000;
+// Of a long key: 4,096 bytes and the prefix of a Redis database.
+inline constexpr uint32_t kMaxLongKeyBytes = 4098;
 // From this size on, a value is shared instead of copied where that is
 // possible, and smaller requests and results may overtake it.
 inline constexpr uint32_t kLargeValueBytes = 8 << 10;

@@ -10,6 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "kv/base/coding.h"
+#include "kv/base/page_key.h"
 
 namespace kv739::kv {
 namespace {
@@ -215,11 +216,13 @@ class Mover {
 }  // namespace
 
 Slot HashSlotOf(absl::string_view key) {
+  key = OwnerOfKey(key);
   return static_cast<Slot>(XXH3_64bits(key.data(), key.size()) >>
                            (64 - kSlotBits));
 }
 
 Slot TagSlotOf(absl::string_view key) {
+  key = OwnerOfKey(key);
   const size_t open = key.find('{');
   if (open != absl::string_view::npos) {
     const size_t close = key.find('}', open + 1);

@@ -7,11 +7,15 @@
 
 namespace kv739::kv {
 
+bool FeedFilter::HasOwner(absl::string_view key) const {
+  return exact ? key == prefix : absl::StartsWith(key, prefix);
+}
+
 bool FeedFilter::Matches(const FeedEvent& event) const {
   const bool arrived = event.kind == FeedEvent::Kind::kArrived;
   if (arrival != 0) return arrived && event.move == arrival;
   if (!event.IsMark()) {
-    return exact ? event.key == prefix : absl::StartsWith(event.key, prefix);
+    return HasOwner(OwnerOfKey(event.key)) && IsOfKinds(event.key, kinds);
   }
   return slot ? !arrived && event.HasSlot(*slot) : arrived;
 }
@@ -21,7 +25,7 @@ void ExaminedEvents::Add(Version serial, const FeedEvent& event,
   if (event.IsMark()) {
     marks_.push_back(records_.size());
   } else {
-    by_key_.emplace(event.key, records_.size());
+    by_key_.emplace(OwnerOfKey(event.key), records_.size());
   }
   records_.emplace_back(serial, record);
 }
@@ -35,7 +39,8 @@ bool ExaminedEvents::Fill(FeedPage* page) const {
   const FeedFilter& filter = page->filter();
   std::vector<size_t> positions = marks_;
   for (auto at = by_key_.lower_bound(filter.prefix);
-       at != by_key_.end() && filter.Matches({.key = at->first}); ++at) {
+       at != by_key_.end() && filter.arrival == 0 && filter.HasOwner(at->first);
+       ++at) {
     positions.push_back(at->second);
   }
   std::ranges::sort(positions);
@@ -60,6 +65,13 @@ bool FeedPage::Add(Version serial, const FeedEvent& event,
   serial_ = serial;
   examined_ += record.size();
   if (!filter_.Matches(event)) return true;
+  std::string without_elements;
+  if (IsCollection(event.type) && filter_.kinds != KeyKinds::kPages) {
+    FeedEvent stripped = event;
+    stripped.value = {};
+    AppendFeedEvent(stripped, &without_elements);
+    record = without_elements;
+  }
   AppendAnsweredEvent(serial, record, &events_);
   // A watch of one slot goes on from a mark with another request.
   complete_ = event.IsMark() && filter_.slot;

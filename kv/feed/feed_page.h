@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "kv/base/page_key.h"
 #include "kv/request/feed.h"
 #include "kv/store/engine.h"
 
@@ -22,7 +23,9 @@ struct FeedFilter {
   bool exact = false;
   std::optional<Slot> slot;  // OnlySlotOf()
   uint64_t arrival = 0;      // as in FeedRequest
+  KeyKinds kinds = KeyKinds::kShort;
 
+  bool HasOwner(absl::string_view key) const;
   bool Matches(const FeedEvent& event) const;
 };
 

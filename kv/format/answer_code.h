@@ -1,5 +1,6 @@
 // Answer::code, which also says whether the answer's old value is a hash: the
-// byte that holds it has no bit left for that.
+// byte that holds it has no bit left for that. The root of a collection is
+// never an old value.
 #ifndef KV739_KV_FORMAT_ANSWER_CODE_H_
 #define KV739_KV_FORMAT_ANSWER_CODE_H_
 
@@ -16,7 +17,6 @@ struct AnswerCode {
   static constexpr auto kCompareFailedWithHash = static_cast<ApplyCode>(15);
 
   static AnswerCode Of(ApplyCode stored) {
-    static_assert(ValueType::kLast == ValueType::kHash);
     if (stored == kOkWithHash) return {ApplyCode::kOk, ValueType::kHash};
     if (stored != kCompareFailedWithHash) return {stored};
     return {ApplyCode::kCompareFailed, ValueType::kHash};

@@ -59,6 +59,11 @@ bool IsChange(Op op) {
 }
 bool NamesAction(Op op) { return op == Op::kStep || op == Op::kTimedStep; }
 
+// Only a timed step has the time that a time to live starts from.
+bool IsTimedStep(Action action, const Options& options) {
+  return std::max(RowOf(action).level, options.level()) >= kDataModelLevel;
+}
+
 size_t EncodedBytes(const Command& c) {
   size_t bytes = 2 + 8 + (c.caller ? 1 + 8 : 0);
   if (c.op >= Op::kStep) bytes += 4 * kMaxVarintBytes;
@@ -91,11 +96,8 @@ bool DecodeWrite(Reader* in, Command* c) {
       in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
   if (!action || RowOf(*action).kind != ActionRow::Kind::kWrite) return false;
   c->action = *action;
-  // Only a timed step has the time that a time to live starts from.
   return c->options.ReadFrom(in) &&
-         (c->op == Op::kTimedStep) ==
-             (std::max(RowOf(*action).level, c->options.level()) >=
-              kDataModelLevel);
+         (c->op == Op::kTimedStep) == IsTimedStep(*action, c->options);
 }
 
 bool DecodeOldValue(Reader* in, Command* c) {
@@ -190,7 +192,8 @@ Command CommandOf(const Request& request, Version stamp) {
     return command;
   }
   KV739_KV_CHECK(request.IsWrite(), "a request without a command is proposed");
-  command.op = request.level() >= kDataModelLevel ? Op::kTimedStep : Op::kStep;
+  command.op =
+      IsTimedStep(request.action, request.options) ? Op::kTimedStep : Op::kStep;
   command.action = request.action;
   command.options = request.options;
   return command;

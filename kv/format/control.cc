@@ -90,7 +90,7 @@ struct ControlReader {
 bool ReadPositions(Reader* in, size_t count, const BranchOutcome& others,
                    std::vector<uint32_t>* out) {
   const size_t end =
-      others.rejection ? kMaxTransactionSteps : count + others.results.size();
+      others.rejection ? kMaxExtendedSteps : count + others.results.size();
   for (size_t n = 0; n < count; ++n) {
     uint64_t position = 0;
     if (!in->Varint(&position) || position >= end ||

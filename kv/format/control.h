@@ -50,6 +50,13 @@ struct SetRestoredBackups {
   static auto Fields(auto& self) { return std::tie(self.backups); }
 };
 
+// Deletes those of the pages that their roots do not refer to.
+struct CollectPages {
+  std::vector<std::string> keys;
+  static auto Fields(auto& self) { return std::tie(self.keys); }
+};
+inline constexpr size_t kMaxCollectedPages = 256;  // of one entry
+
 // ---- transactions across groups ----
 
 // One attempt of a transaction.
@@ -200,10 +207,10 @@ struct SweepIndex {
 };
 
 // The position of each alternative is on disk.
-using Control =
-    std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe, Trim,
-                 HoldFeed, RaiseFloor, SetSortedPrefixes, FillIndex, SweepIndex,
-                 RaiseGroupLevel, SweepExpiries, SetRestoredBackups>;
+using Control = std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe,
+                             Trim, HoldFeed, RaiseFloor, SetSortedPrefixes,
+                             FillIndex, SweepIndex, RaiseGroupLevel,
+                             SweepExpiries, SetRestoredBackups, CollectPages>;
 std::string EncodeControl(const Control& control);
 std::optional<Control> DecodeControl(absl::string_view bytes);
 bool IsEncodedFinish(absl::string_view control);

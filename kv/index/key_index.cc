@@ -5,6 +5,7 @@
 
 #include "absl/strings/strip.h"
 #include "kv/base/fields.h"
+#include "kv/base/page_key.h"
 
 namespace kv739::kv {
 namespace {
@@ -76,7 +77,7 @@ IndexState& KeyIndex::Change() {
 }
 
 void KeyIndex::SetIfSorted(absl::string_view key, bool exists) {
-  if (FindByPrefix(state_.prefixes, key) == nullptr) return;
+  if (FindByPrefix(state_.prefixes, key) == nullptr || IsPageKey(key)) return;
   key_.resize(kIndexKeyStart);
   key_.append(key.data(), key.size());
   if (exists) {

@@ -22,6 +22,7 @@ constexpr uint8_t kNarrowFlag =
 constexpr uint8_t kRestoreFlag = 16;  // from feature level 6 on
 constexpr uint8_t kAtLeastFlag = 32;  // these two from feature level 8 on
 constexpr uint8_t kReverseFlag = 64;
+constexpr uint8_t kExtensionFlag = 128;  // from feature level 11 on
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;  // with kSequenceRefused: the session is full
 constexpr uint8_t kSwappedFlag = 2;
@@ -45,6 +46,7 @@ constexpr OperationKind kOperationKinds[] = {
 
 // 0 if there is none.
 uint8_t OperationKindOf(const Request& request) {
+  if (request.extension != nullptr && request.IsWrite()) return 0;
   if (request.at_least || (request.options.mask() &
                            ~MaskOf(Option::kIfVersion, Option::kBlind)) != 0) {
     return 0;
@@ -78,6 +80,13 @@ bool ReadPayload(Reader* in, Request* request) {
   absl::string_view bytes;
   if (!in->Bytes(&bytes)) return false;
   request->SetPayload(bytes);
+  return true;
+}
+
+bool ReadExtension(Reader* in, Request* request) {
+  Extension extension;
+  if (!ReadFields(in, &extension)) return false;
+  request->extension = Extend(extension);
   return true;
 }
 
@@ -215,11 +224,12 @@ bool HasTypes(const Result& result) {
                      : typed(result);
 }
 
-void AppendTypes(const Result& result, std::string* out) {
-  if (!result.page) return out->push_back(static_cast<char>(result.type));
-  for (const ScanPage::Entry& entry : result.page->entries) {
-    out->push_back(static_cast<char>(entry.type));
-  }
+void AppendTypes(const Result& result, uint32_t level, std::string* out) {
+  const auto append = [&](const Item& item) {
+    out->push_back(static_cast<char>(TypeForClient(item.type, level)));
+  };
+  if (!result.page) return append(result);
+  for (const ScanPage::Entry& entry : result.page->entries) append(entry);
 }
 
 bool ReadTypes(Reader* in, Result* result) {
@@ -237,7 +247,7 @@ void AppendResultValue(const Result& result, uint32_t client_level,
   if (result.transaction != nullptr) {
     AppendBytes(out,
                 EncodeTransactionAnswer(*result.transaction, client_level));
-  } else if (client_level < kValueTypeLevel &&
+  } else if (client_level < kCollectionLevel &&
              result.label.action == Action::kWatch) {
     AppendBytes(out, FeedForClient(result.value, client_level));
   } else {
@@ -264,16 +274,19 @@ void AppendRequest(FrameType type, const Request& request,
   }
   const bool without_values =
       scan != nullptr ? scan->keys_only : !general && request.IsBlind();
+  const bool extended =
+      general && request.extension != nullptr && !attempt.omits_extension;
   const bool narrow = request.to_group || (scan != nullptr && scan->one_slot);
   out->push_back(static_cast<char>(
       (request.stale ? kStaleFlag : 0) | (narrow ? kNarrowFlag : 0) |
       (without_values ? kWithoutValuesFlag : 0) |
       (general && request.restore != 0 ? kRestoreFlag : 0) |
-      (request.at_least ? kAtLeastFlag : 0) |
+      (request.at_least ? kAtLeastFlag : 0) | (extended ? kExtensionFlag : 0) |
       (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
       (attempt.requester_session ? kRequesterSessionFlag : 0)));
   if (general && request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
+  if (extended) AppendFields(*request.extension, out);
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
   AppendBytes(out, attempt.requester);
@@ -308,14 +321,13 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   uint8_t flags = 0;
   if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
       !in->Byte(&flags) ||
-      flags >
-          (kStaleFlag | kWithoutValuesFlag | kRequesterSessionFlag |
-           (general ? kNarrowFlag | kRestoreFlag | kAtLeastFlag | kReverseFlag
-                    : 0)) ||
+      (!general &&
+       flags > (kStaleFlag | kWithoutValuesFlag | kRequesterSessionFlag)) ||
       ((flags & kRestoreFlag) != 0 &&
        (!in->Varint(&request->restore) || request->restore == 0)) ||
       ((flags & kAtLeastFlag) != 0 &&
        !in->Fixed64(&request->at_least.emplace())) ||
+      ((flags & kExtensionFlag) != 0 && !ReadExtension(in, request)) ||
       ((flags & kReverseFlag) != 0 && !request->IsRange()) ||
       !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
       !in->Bytes(&attempt->requester) || !ReadString(in, &request->key)) {
@@ -389,7 +401,7 @@ void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
       AppendVarint(out, ttl_ms);
     }
   }
-  if (types) AppendTypes(result, out);
+  if (types) AppendTypes(result, client_level, out);
 }
 
 }  // namespace

@@ -27,6 +27,8 @@ struct Attempt {
   // The session belongs to `requester`, not to the server that forwards the
   // write. Only for servers that know feature level 2.
   bool requester_session = false;
+  // The server is too old for Request::extension, which only a read can omit.
+  bool omits_extension = false;
 
   bool operator==(const Attempt&) const = default;
 };

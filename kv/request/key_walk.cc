@@ -23,7 +23,7 @@ Request KeyDeletion::Next() const {
     transaction.branches[kThen].push_back({Action::kDelete, queue_[n]});
   }
   // With keys from a malformed page, it is a request that servers reject.
-  return TransactionRequest(transaction).value_or(Request());
+  return RequestExtendedAsNeeded(transaction).value_or(Request());
 }
 
 bool KeyDeletion::Add(const Result& result) {
@@ -62,7 +62,9 @@ KeyWalk::KeyWalk(Kind kind, Request first, uint64_t limit)
       left_(limit == 0 ? UINT64_MAX : limit),
       more_(position_.slot < kSlotCount) {
   if (kind != Kind::kList) position_.keys_only = true;
-  if (kind == Kind::kDelete) request_.stale = position_.reverse = false;
+  if (kind != Kind::kDelete) return;
+  request_.stale = position_.reverse = false;
+  request_.extension = Extend();  // long keys are deleted too
 }
 
 void KeyWalk::SelectSlots(SlotFunction function,

@@ -102,6 +102,7 @@ Options PutOptions(const BasicItem<Bytes>& item) {
   ForEachAttribute(item, [&](Option option, uint64_t number) {
     options.Set(option, number);
   });
+  if (IsCollection(item.type)) options.Set(Option::kHash);
   return options;
 }
 

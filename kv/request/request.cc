@@ -10,6 +10,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "kv/collection/root.h"
 #include "kv/request/backup.h"
 #include "kv/request/feed.h"
 #include "kv/request/hash_value.h"
@@ -40,17 +41,18 @@ absl::Status ValidateScan(const ScanRequest& scan,
                           " does not exist; the last slot is ", kSlotCount - 1);
   }
   absl::Status status =
-      CheckSize("`from`", scan.from.size(), limits.max_key_bytes);
+      CheckSize("`from`", scan.from.size(),
+                limits.extended ? kMaxStoredKeyBytes : limits.max_key_bytes);
   status.Update(
-      CheckSize("the prefix", scan.prefix.size(), limits.max_key_bytes));
+      CheckSize("the prefix", scan.prefix.size(), limits.longest_key()));
   return status;
 }
 
-absl::Status ValidateRange(const ScanRequest& range) {
+absl::Status ValidateRange(const ScanRequest& range, bool extended) {
   // A key with a zero byte appended is the first bound after that key.
-  absl::Status status =
-      CheckSize("`from`", range.from.size(), kMaxKeyBytes + 1);
-  status.Update(CheckSize("`to`", range.to.size(), kMaxKeyBytes + 1));
+  const size_t limit = (extended ? kMaxLongKeyBytes : kMaxKeyBytes) + 1;
+  absl::Status status = CheckSize("`from`", range.from.size(), limit);
+  status.Update(CheckSize("`to`", range.to.size(), limit));
   if (!status.ok() || range.to.empty() || range.from <= range.to) return status;
   return InvalidRequest(
       "`from` is greater than `to`; give the lower bound first, also to read "
@@ -59,7 +61,7 @@ absl::Status ValidateRange(const ScanRequest& range) {
 
 struct Body : RequestBody {
   using Content = std::variant<std::monostate, Transaction, FeedRequest,
-                               BackupRequest, QueuePlace>;
+                               BackupRequest, QueuePlace, AwaitedVersion>;
 
   Action action = Action::kTransaction;
   std::optional<OptionMask> step_options;  // if known without decoding
@@ -74,6 +76,9 @@ struct Body : RequestBody {
     if (action == Action::kWatch) return Keep(DecodeFeedRequest(encoded));
     if (action == Action::kBackup) return Keep(DecodeBackupRequest(encoded));
     if (action == Action::kQueue) return Keep(QueuePlace::Decode(encoded));
+    if (action == Action::kAwait) {
+      return Keep(DecodeFields<AwaitedVersion>(encoded));
+    }
     Keep(DecodeTransaction(encoded));
   }
 };
@@ -128,6 +133,7 @@ template const Transaction* Request::As() const;
 template const FeedRequest* Request::As() const;
 template const BackupRequest* Request::As() const;
 template const QueuePlace* Request::As() const;
+template const AwaitedVersion* Request::As() const;
 
 void Request::SetBody(const Transaction& transaction) {
   auto made = std::make_shared<Body>();
@@ -149,6 +155,8 @@ void Request::SetPayload(absl::string_view bytes) {
 
 uint32_t Request::level() const {
   if (at_least) return kNamespaceLevel;
+  // An older server has nothing that an extended read could miss.
+  if (extension != nullptr && IsWrite()) return kCollectionLevel;
   if (action != Action::kTransaction) return Step::level();
   return std::max(Step::level(), OptionsOfSteps(*this).level());
 }
@@ -201,10 +209,10 @@ absl::Status ValidateSizes(size_t key_bytes, size_t value_bytes,
                            const RequestLimits& limits) {
   if (key_bytes == 0) {
     return InvalidRequest("the key is empty; it must have 1 to ",
-                          limits.max_key_bytes, " bytes");
+                          limits.longest_key(), " bytes");
   }
-  if (key_bytes > limits.max_key_bytes) {
-    return CheckSize("the key", key_bytes, limits.max_key_bytes);
+  if (key_bytes > limits.max_key_bytes && key_bytes > limits.longest_key()) {
+    return CheckSize("the key", key_bytes, limits.longest_key());
   }
   return CheckSize("the value", value_bytes, limits.max_value_bytes);
 }
@@ -253,6 +261,23 @@ absl::Status ValidateFields(const Step& step) {
 absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
   absl::Status status = ValidateFields(step);
   if (!status.ok() || !step.HasKey()) return status;
+  const bool is_root = limits.extended && step.options.Has(Option::kHash) &&
+                       ReadRootHeader(step.value);
+  if (is_root || (limits.extended && step.key.size() > kMaxKeyBytes))
+      [[unlikely]] {
+    if (!IsOfKinds(step.key, KeyKinds::kLong) && !IsPageKey(step.key)) {
+      return InvalidRequest("long keys cannot begin as those of pages do");
+    }
+    // The settings limit what users see, not how it is stored.
+    if (is_root || IsPageKey(step.key)) {
+      status = CheckSize("the value", step.value.size(), kMaxValueBytes);
+      if (!IsTransientKey(step.key)) {
+        status.Update(
+            ValidateStep({.key = std::string(OwnerOfKey(step.key))}, limits));
+      }
+      if (is_root || !step.options.Has(Option::kHash)) return status;
+    }
+  }
   status = ValidateSizes(step.key.size(), step.value.size(), limits);
   if (!status.ok()) return status;
   if (step.options.Has(Option::kHash) && !IsEncodedHash(step.value)) {
@@ -276,7 +301,8 @@ absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
       bad - step.key.begin());
 }
 
-absl::Status Validate(const Request& request, const RequestLimits& limits) {
+absl::Status Validate(const Request& request, RequestLimits limits) {
+  limits.extended = request.extension != nullptr;
   if (request.stale && !request.IsRead()) {
     return InvalidRequest("only reads can be stale, not ", request.row().name);
   }
@@ -289,7 +315,7 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
   absl::Status status = ValidateStep(request, limits);
   if (!status.ok() || request.HasKey()) return status;
   if (request.IsScan()) return ValidateScan(*request.scan, limits);
-  if (request.IsRange()) return ValidateRange(*request.scan);
+  if (request.IsRange()) return ValidateRange(*request.scan, limits.extended);
   if (!request.TakesBody()) return status;
   if (const auto* transaction = request.As<Transaction>()) {
     return transaction->size() > 0 && transaction->first_key() == request.key &&
@@ -298,7 +324,8 @@ absl::Status Validate(const Request& request, const RequestLimits& limits) {
                : InvalidRequest("malformed transaction");
   }
   const bool is_backup = request.action == Action::kBackup;
-  const bool is_queue = request.action == Action::kQueue;
+  const bool is_queue =
+      request.action == Action::kQueue || request.action == Action::kAwait;
   const Body::Content* const content = ContentOf(request);
   if (content == nullptr || std::holds_alternative<std::monostate>(*content) ||
       (is_backup ? !request.to_group : request.wait_ms > kMaxFeedWaitMs) ||
@@ -326,6 +353,11 @@ std::string DescribeRejection(Code code,
 }
 
 std::string NeedsLevel(const Request& request) {
+  if (request.level() == kCollectionLevel) {
+    return absl::StrCat(
+        "a collection, a message, a long key or a transaction this large",
+        kNeedsLevel, kCollectionLevel);
+  }
   const OptionRow option = OptionsOfSteps(request).newest();
   const std::string with = option.level > request.row().level
                                ? absl::StrCat(" with ", option.phrase)

@@ -17,6 +17,7 @@
 #include "absl/types/span.h"
 #include "kv/base/item.h"
 #include "kv/base/types.h"
+#include "kv/request/extension.h"
 #include "kv/request/options.h"
 #include "kv/request/scan_page.h"
 #include "kv/request/table.h"
@@ -52,10 +53,10 @@ struct Step {
     return row().kind == ActionRow::Kind::kRead ||
            row().kind == ActionRow::Kind::kWrite;
   }
-  // It is about a group's feed, its lock queues, or its state as a whole.
+  // It is about a group's feed, its queues, or its state as a whole.
   bool IsForGroup() const {
     return action == Action::kWatch || action == Action::kBackup ||
-           action == Action::kQueue;
+           action == Action::kQueue || action == Action::kAwait;
   }
   bool TakesBody() const { return IsTransaction() || IsForGroup(); }
   // It has none or several of ActionRow::needs_one_of.
@@ -75,7 +76,7 @@ struct Step {
 
 struct Transaction;
 
-// A Transaction, FeedRequest, BackupRequest or QueuePlace. It never changes, so
+// A Transaction, or the request of an IsForGroup(). It never changes, so
 // the copies of a request share it, and frames and the log its encoding. It is
 // decoded once, at its first use, because that can take 30 times the memory.
 struct RequestBody {
@@ -102,6 +103,17 @@ struct Request : Step {
   // Makes a stale get a session read: only a replica that has reached this
   // version answers, or else the leader.
   std::optional<Version> at_least;
+  std::shared_ptr<const Extension> extension;
+
+  KeyKinds key_kinds() const {
+    return extension != nullptr ? extension->kinds : KeyKinds::kShort;
+  }
+  Extension::Reserve reserve() const {
+    return extension != nullptr ? extension->reserve : Extension::Reserve::kNo;
+  }
+  bool only_removes() const {
+    return extension != nullptr && extension->only_removes;
+  }
 
   // Null if the body has another type, or is malformed. Any thread.
   template <typename Content>
@@ -148,7 +160,7 @@ struct Label {
   // Its latency is mostly time without work.
   bool IsLongPoll() const {
     return action == Action::kWatch || action == Action::kBackup ||
-           action == Action::kQueue;
+           action == Action::kQueue || action == Action::kAwait;
   }
   bool IsInternal() const {
     return RowOf(action).kind == ActionRow::Kind::kInternal;
@@ -224,6 +236,13 @@ struct RequestLimits {
   bool portable_keys = false;  // only letters, digits and - _ . /
   // The CompareAndDelete call of gRPC was released with this.
   bool allows_delete_if_absent = false;
+  bool extended = false;  // see Extension
+
+  // A lowered limit holds for long keys too.
+  uint32_t longest_key() const {
+    return extended && max_key_bytes == kMaxKeyBytes ? kMaxLongKeyBytes
+                                                     : max_key_bytes;
+  }
 };
 
 // All return INVALID_ARGUMENT with the reason.
@@ -232,7 +251,7 @@ absl::Status ValidateSizes(size_t key_bytes, size_t value_bytes,
 // Whether the action takes these fields.
 absl::Status ValidateFields(const Step& step);
 absl::Status ValidateStep(const Step& step, const RequestLimits& limits = {});
-absl::Status Validate(const Request& request, const RequestLimits& limits = {});
+absl::Status Validate(const Request& request, RequestLimits limits = {});
 
 // Explains a write that the stored value does not allow. `start` is the start
 // of that value, or none if the key does not exist.

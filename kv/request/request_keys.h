@@ -14,7 +14,7 @@ namespace kv739::kv {
 
 // Calls visit(key, role, step) with the role that the caller needs for the key.
 // Scans, ranges and watches name the prefix of their keys. The step is null
-// unless it reads or writes exactly that key.
+// unless it reads or writes exactly that key. A page is named by its owner.
 template <typename Visit>
 void ForEachKey(const Request& request, Visit visit) {
   constexpr const Step* kNoStep = nullptr;
@@ -22,19 +22,25 @@ void ForEachKey(const Request& request, Visit visit) {
   switch (row.kind) {
     case ActionRow::Kind::kRead:
     case ActionRow::Kind::kWrite:
-      return visit(request.key, row.role, static_cast<const Step*>(&request));
+      return visit(OwnerOfKey(request.key), row.role,
+                   static_cast<const Step*>(&request));
     case ActionRow::Kind::kScan:
       return visit(request.scan->prefix, row.role, kNoStep);
     case ActionRow::Kind::kRange:
       return visit(request.scan->range_prefix(), row.role, kNoStep);
     case ActionRow::Kind::kTransaction:
       if (const auto* transaction = request.As<Transaction>()) {
-        return ForEachKeyOf(*transaction, visit);
+        return ForEachKeyOf(
+            *transaction,
+            [&visit](absl::string_view key, Role role, const Step* step) {
+              visit(OwnerOfKey(key), role, step);
+            });
       }
       [[fallthrough]];
     case ActionRow::Kind::kWatch:
     case ActionRow::Kind::kBackup:
     case ActionRow::Kind::kQueue:
+    case ActionRow::Kind::kAwait:
     case ActionRow::Kind::kInternal:
       return visit(request.key, row.role, kNoStep);
     case ActionRow::Kind::kSession:

@@ -12,6 +12,7 @@
 
 #include "kv/base/item.h"
 #include "kv/base/key_prefix.h"
+#include "kv/base/page_key.h"
 #include "kv/base/types.h"
 
 namespace kv739::kv {
@@ -42,6 +43,7 @@ struct ScanRequest {
   uint32_t end_slot = kSlotCount;
   Millis now = 0;  // the group's clock, as far as this replica knows
   bool passes_intents = false;
+  KeyKinds kinds = KeyKinds::kShort;
   // If set, asked before each seek but the first: one may read a block of every
   // file from the disk. True ends the page.
   std::function<bool()> out_of_time;
@@ -99,7 +101,7 @@ struct ScanPage {
   // False if a server has named a position that does not exist.
   bool HasValidNext() const {
     return !more ||
-           (next_slot < kSlotCount && next_from.size() <= kMaxKeyBytes);
+           (next_slot < kSlotCount && next_from.size() <= kMaxStoredKeyBytes);
   }
   // What it cost, in small keys or their like.
   uint64_t work() const { return entries.size() + seeks + bytes / 1024; }

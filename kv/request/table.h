@@ -30,7 +30,9 @@ enum class Option : uint8_t {
   kMax,
   kTtl,      // the time to live; for increment, only if the key is new
   kPersist,  // remove the time to live
-  kHash,     // the value is a hash, not plain bytes
+  // The value is a hash, or in an extended request also the root of a
+  // collection. Its first byte is its ValueType.
+  kHash,
   // A key that exists keeps its expiry. Only servers add kTtl to it: the
   // default of a namespace, for a key that is new.
   kKeepTtl,
@@ -120,6 +122,7 @@ enum class Action : uint8_t {
   kBackup = 16,
   kRange = 17,
   kQueue = 18,
+  kAwait = 19,
 };
 
 struct ActionRow {
@@ -133,6 +136,7 @@ struct ActionRow {
     kWatch,        // the body is a FeedRequest, and the key its prefix
     kBackup,       // the body is a BackupRequest; only in frames
     kQueue,        // the body is a QueuePlace; only in frames
+    kAwait,        // the body is an AwaitedVersion; only in frames
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -254,6 +258,11 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "lock_queue",
               .kind = ActionRow::Kind::kQueue,
               .level = kBudgetLevel};
+    case Action::kAwait:
+      return {.name = "await",
+              .kind = ActionRow::Kind::kAwait,
+              .role = Role::kReader,
+              .level = kCollectionLevel};
   }
   return {};
 }
@@ -347,8 +356,8 @@ constexpr CodeRow Describe(Code code) {
       return {"over_quota", 17, Status::kPermissionDenied};
     case Code::kWrongType:  // older clients get the number of kNotANumber
       return {"wrong_type", 18, Status::kOutOfRange,
-              "the key holds a hash, which append and increment cannot change; "
-              "replace or delete the key first"};
+              "the key holds a hash or another collection, which append and "
+              "increment cannot change; replace or delete the key first"};
   }
   return {};
 }

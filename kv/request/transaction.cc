@@ -37,7 +37,9 @@ absl::Status ValidateComparison(const Comparison& comparison,
        !comparison.value.empty())) {
     return absl::InvalidArgumentError("a comparison takes one condition");
   }
-  return ValidateSizes(comparison.key.size(), comparison.value.size(), limits);
+  const absl::string_view key = comparison.key;
+  return ValidateSizes((limits.extended ? OwnerOfKey(key) : key).size(),
+                       comparison.value.size(), limits);
 }
 
 absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
@@ -70,28 +72,30 @@ absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
   return absl::OkStatus();
 }
 
-absl::Status ValidateTotals(const Transaction& transaction) {
+absl::Status ValidateTotals(const Transaction& transaction, bool extended) {
+  const size_t max_steps = extended ? kMaxExtendedSteps : kMaxTransactionSteps;
+  const size_t max_bytes = extended ? kMaxExtendedBytes : kMaxTransactionBytes;
   const size_t comparisons = transaction.comparisons.size();
   const size_t steps = transaction.size() - comparisons;
   if (transaction.size() == 0) {
     return absl::InvalidArgumentError(
         "the transaction is empty; it needs a comparison or an operation");
   }
-  if (std::max(comparisons, steps) > kMaxTransactionSteps) {
+  if (std::max(comparisons, steps) > max_steps) {
     return absl::InvalidArgumentError(
         absl::StrCat("the transaction has ", std::max(comparisons, steps),
                      comparisons > steps ? " comparisons" : " operations",
-                     "; the limit is ", kMaxTransactionSteps));
+                     "; the limit is ", max_steps));
   }
   size_t bytes = 0;
-  const auto exceeds = [&bytes](const auto& part) {
+  const auto exceeds = [&](const auto& part) {
     bytes += part.key.size() + part.value.size();
-    return bytes > kMaxTransactionBytes;
+    return bytes > max_bytes;
   };
-  const auto too_large = [](absl::string_view name) {
+  const auto too_large = [&](absl::string_view name) {
     return InvalidPart(name, absl::StrCat("the keys and values of the "
                                           "transaction exceed the limit of ",
-                                          kMaxTransactionBytes, " bytes"));
+                                          max_bytes, " bytes"));
   };
   for (size_t n = 0; n < comparisons; ++n) {
     if (exceeds(transaction.comparisons[n])) {
@@ -112,8 +116,9 @@ absl::Status ValidateTotals(const Transaction& transaction) {
 template <typename T>
 bool ReadListSize(Reader* in, std::vector<T>* list) {
   uint64_t count = 0;
-  if (!in->Varint(&count) || count > kMaxTransactionSteps ||
-      count > in->rest().size()) {
+  constexpr size_t kSmallestItem = 2;
+  if (!in->Varint(&count) || count > kMaxExtendedSteps ||
+      count > in->rest().size() / kSmallestItem) {
     return false;
   }
   list->resize(count);
@@ -156,7 +161,7 @@ void AppendStepResults(const std::vector<StepResult>& results, uint32_t level,
   for (const StepResult& result : results) {
     const auto& [value, version, ttl_ms, expiry, type] = result.item();
     // 0 if the key was not found, else 1 plus the type of its value.
-    const int known = level >= kValueTypeLevel ? static_cast<int>(type) : 0;
+    const int known = static_cast<int>(TypeForClient(type, level));
     out->push_back(static_cast<char>(result.found ? 1 + known : 0));
     AppendFixed64(out, version);
     AppendVarint(out, expiry);
@@ -215,7 +220,7 @@ bool Transaction::SetsExpiry() const {
 
 absl::Status ValidateTransaction(const Transaction& transaction,
                                  const RequestLimits& limits) {
-  absl::Status status = ValidateTotals(transaction);
+  absl::Status status = ValidateTotals(transaction, limits.extended);
   if (!status.ok()) return status;
   for (size_t n = 0; n < transaction.comparisons.size(); ++n) {
     status = ValidateComparison(transaction.comparisons[n], limits);
@@ -229,10 +234,20 @@ absl::Status ValidateTransaction(const Transaction& transaction,
   return status;
 }
 
-absl::StatusOr<Request> TransactionRequest(const Transaction& transaction) {
-  const absl::Status status = ValidateTransaction(transaction);
+absl::StatusOr<Request> RequestExtendedAsNeeded(
+    const Transaction& transaction) {
+  absl::StatusOr<Request> request = TransactionRequest(transaction);
+  return request.ok() ? request : TransactionRequest(transaction, Extend());
+}
+
+absl::StatusOr<Request> TransactionRequest(
+    const Transaction& transaction,
+    std::shared_ptr<const Extension> extension) {
+  const absl::Status status =
+      ValidateTransaction(transaction, {.extended = extension != nullptr});
   if (!status.ok()) return status;
   Request request;
+  request.extension = std::move(extension);
   request.action =
       transaction.Writes() ? Action::kTransaction : Action::kReadTransaction;
   request.key = transaction.first_key();

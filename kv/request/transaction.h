@@ -7,6 +7,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,6 +22,9 @@ namespace kv739::kv {
 // Of the steps of both branches together; comparisons have the same limit.
 inline constexpr size_t kMaxTransactionSteps = 1000;
 inline constexpr size_t kMaxTransactionBytes = 4 << 20;  // keys and values
+// The same for an extended request, which must still fit into a frame.
+inline constexpr size_t kMaxExtendedSteps = 1 << 17;
+inline constexpr size_t kMaxExtendedBytes = 16 << 20;
 inline constexpr size_t kMaxTransactionResultBytes = kMaxValueBytes;  // values
 // The stored values that a transaction may touch in one group.
 inline constexpr size_t kMaxTransactionDataBytes = 64 << 20;
@@ -82,7 +86,11 @@ void ForEachKeyOf(MaybeConstTransaction& transaction, Visit visit) {
 absl::Status ValidateTransaction(const Transaction& transaction,
                                  const RequestLimits& limits = {});
 // Validates it. One without writes needs no session.
-absl::StatusOr<Request> TransactionRequest(const Transaction& transaction);
+absl::StatusOr<Request> TransactionRequest(
+    const Transaction& transaction,
+    std::shared_ptr<const Extension> extension = nullptr);
+// The same, but extended only if it must be, so that older clusters accept it.
+absl::StatusOr<Request> RequestExtendedAsNeeded(const Transaction& transaction);
 
 // ---- for servers ----
 

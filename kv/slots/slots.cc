@@ -10,6 +10,7 @@
 #include "kv/base/coding.h"
 #include "kv/base/fields.h"
 #include "kv/base/invariant.h"
+#include "kv/base/page_key.h"
 #include "kv/base/plural.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
@@ -574,7 +575,7 @@ struct SlotChanger {
       return Refused("page ", page.number, " of move ", move.move,
                      " is out of sequence with the end of the initial copy");
     }
-    if (page.cursor.size() > sizeof(Slot) + kMaxKeyBytes ||
+    if (page.cursor.size() > sizeof(Slot) + kMaxStoredKeyBytes ||
         page.last_version > kMaxForeignVersion ||
         (page.handover && page.handover->clocks.size() != move.slots.size())) {
       return Refused("page ", page.number, " of move ", move.move,
@@ -586,7 +587,7 @@ struct SlotChanger {
         return Refused("page ", page.number, " of move ", move.move,
                        " has a key of slot ", slot);
       }
-      if (record.key().size() > kMaxKeyBytes ||
+      if (record.key().size() > kMaxStoredKeyBytes ||
           record.value().bytes.size() > kMaxValueBytes ||
           record.value().version > kMaxForeignVersion) {
         return Refused("page ", page.number, " of move ", move.move,

@@ -167,6 +167,7 @@ void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object) {
       (*object)["expiry"] = absl::StrCat(item.expiry);
     }
   });
+  if (kv::IsCollection(item.type)) (*object)["type"] = kv::NameOf(item.type);
 }
 
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,

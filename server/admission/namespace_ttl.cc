@@ -30,6 +30,7 @@ absl::Status ApplyTtlToStep(const kv::Namespace& found, kv::Step* step) {
 absl::Status ApplyNamespaceTtl(const kv::Namespaces& namespaces,
                                kv::Request* write) {
   const auto namespace_of = [&](const kv::Step& step) -> const kv::Namespace* {
+    if (kv::IsPageKey(step.key)) return nullptr;  // it goes with its root
     const kv::Namespace* const found = kv::FindByPrefix(namespaces, step.key);
     return found != nullptr && found->DefaultTtl() != 0 ? found : nullptr;
   };

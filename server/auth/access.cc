@@ -40,14 +40,22 @@ absl::Status CheckRole(const Principal& principal, Role role,
 
 }  // namespace
 
-absl::Status CheckRoles(const Principal& principal,
-                        const kv::Request& request) {
+absl::Status CheckRoles(const Principal& principal, const kv::Request& request,
+                        bool by_front_end) {
   if (IsAdminRequest(request)) return CheckRole(principal, Role::kAdmin, "");
+  if (!by_front_end && (request.only_removes() ||
+                        request.reserve() != kv::Extension::Reserve::kNo)) {
+    return CheckRole(principal, Role::kNode, "");
+  }
   std::optional<absl::Status> may;
-  kv::ForEachKey(request,
-                 [&](absl::string_view key, Role role, const kv::Step*) {
-                   if (!may || may->ok()) may = CheckRole(principal, role, key);
-                 });
+  kv::ForEachKey(
+      request, [&](absl::string_view key, Role role, const kv::Step* step) {
+        // The front end has checked the role for each channel.
+        if (by_front_end && step != nullptr && kv::IsTransientKey(step->key)) {
+          return;
+        }
+        if (!may || may->ok()) may = CheckRole(principal, role, key);
+      });
   if (may) return *may;
   // Without keys, the role for any prefix is enough.
   const Role role = request.row().role;

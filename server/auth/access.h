@@ -35,8 +35,10 @@ enum class TlsMode : uint8_t {
 };
 
 // By his roles alone, whether he is still known or not. PERMISSION_DENIED names
-// the one that is missing.
-absl::Status CheckRoles(const Principal& principal, const kv::Request& request);
+// the one that is missing. `by_front_end`: a server has made the request for
+// this caller.
+absl::Status CheckRoles(const Principal& principal, const kv::Request& request,
+                        bool by_front_end = false);
 // A step of a backup or a restore. The rules of admin calls apply to it.
 inline bool IsAdminRequest(const kv::Request& request) {
   return request.action == kv::Action::kBackup || request.restore != 0;

@@ -100,6 +100,8 @@ struct Settings {
   bool redis_remote_writes = false;
   bool redis_trust_local = true;
   bool redis_allow_flush = false;
+  bool redis_hold_popped = true;
+  bool redis_exec_error_array = false;
   bool redis_scripts = true;
   uint32_t redis_timeout_ms = 1800;
   uint32_t redis_max_connections = 10'000;

@@ -268,6 +268,12 @@ std::vector<Setting> MakeTable() {
     {"redis", "allow_flush", BoolSetting{&S::redis_allow_flush},
      "Accept FLUSHALL, and FLUSHDB in database 0. They delete the keys of every\n"
      "program that uses the cluster."},
+    {"redis", "hold_popped", BoolSetting{&S::redis_hold_popped},
+     "Keep an element of BLPOP, BRPOP or BLMPOP until the client has received it.\n"
+     "The death of a server then cannot lose it, but may deliver it twice."},
+    {"redis", "exec_error_array", BoolSetting{&S::redis_exec_error_array},
+     "If an EXEC fails as a whole, reply with the error once for each command.\n"
+     "phpredis needs this: after a single error it waits, and then reconnects."},
     {"redis", "timeout_ms", Number(&S::redis_timeout_ms, Unit::kMilliseconds, 100, 60'000),
      "How long a command is retried, for example during a leader change. Keep it\n"
      "below the timeout of your clients, which may send a write again."},

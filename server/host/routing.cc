@@ -39,6 +39,7 @@ void GoToSession(const kv::ClusterMap& map, Operation& operation) {
 
 void RouteOperation(const kv::ClusterMap& map, const LocalSlots& slots,
                     Operation& operation) {
+  if (operation.IsPaged()) operation.scan->kinds = operation.key_kinds();
   if (operation.IsScan()) RouteScan(map, slots, operation);
   if (operation.HasKey() || operation.IsTransaction() ||
       (operation.IsForGroup() && !operation.to_group)) {

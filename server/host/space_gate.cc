@@ -122,7 +122,7 @@ std::string SpaceGate::Check(const kv::Request& write,
        std::ranges::any_of(voters, [this](raft::NodeId voter) {
          return conditions_.IsCritical(voter);
        }));
-  if (kv::AnyStep(write, [](const kv::Step& step) {
+  if (!write.only_removes() && kv::AnyStep(write, [](const kv::Step& step) {
         return step.row().needs_disk_space;
       })) {
     if (low) return conditions_.why();

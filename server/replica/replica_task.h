@@ -103,6 +103,7 @@ class TaskContext {
   uint64_t WallMillis() const;
   void RequestTick();  // an entry that brings the state's clock up to now()
   kv::NewExpiries TakeNewExpiries();
+  void NoteCollectionsIn(std::shared_ptr<kv::CollectionChanges> changes);
   void KeepEvents(bool keep);
   std::vector<kv::StoredEvent> TakeEvents();
   // Asks all tasks.

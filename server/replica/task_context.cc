@@ -158,6 +158,11 @@ void TaskContext::RequestTick() {
 kv::NewExpiries TaskContext::TakeNewExpiries() {
   return replica_.machine_->TakeNewExpiries();
 }
+void TaskContext::NoteCollectionsIn(
+    std::shared_ptr<kv::CollectionChanges> changes) {
+  shared_.machine->NoteCollectionsIn(std::move(changes));
+}
+
 void TaskContext::KeepEvents(bool keep) { replica_.machine_->KeepEvents(keep); }
 std::vector<kv::StoredEvent> TaskContext::TakeEvents() {
   return replica_.machine_->TakeEvents();

@@ -6,6 +6,7 @@
 #include "kv/base/coding.h"
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/backup/backup_task.h"
+#include "server/replica/collection/collection_task.h"
 #include "server/replica/expiry/expiry_task.h"
 #include "server/replica/expiry/sweep_task.h"
 #include "server/replica/feed/feed_task.h"
@@ -19,8 +20,9 @@ namespace kv739::server {
 
 absl::Span<const TaskType* const> TaskTypes() {
   static constexpr const TaskType* kTypes[] = {
-      &kAuditTask,  &kMoveTask,  &kExpiryTask, &kTransactionTask, &kFeedTask,
-      &kBackupTask, &kIndexTask, &kQuotaTask,  &kQueueTask,       &kSweepTask,
+      &kAuditTask, &kMoveTask,   &kExpiryTask,     &kTransactionTask,
+      &kFeedTask,  &kBackupTask, &kIndexTask,      &kQuotaTask,
+      &kQueueTask, &kSweepTask,  &kCollectionTask,
   };
   return kTypes;
 }

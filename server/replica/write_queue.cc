@@ -96,6 +96,7 @@ void WriteQueue::Admit(Operation&& write) {
 void WriteQueue::Enqueue(Operation&& write) {
   if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
   write.Enter(Phase::kQueue, replica_.loop->turn().now_nanos);
+  ++enqueued_;
   requested_.Add(std::move(write));
 }
 

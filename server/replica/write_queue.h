@@ -85,6 +85,7 @@ class WriteQueue {
   bool has_unproposed() const { return !requested_.empty(); }
   size_t in_flight() const { return in_flight_.size(); }
   size_t size() const { return in_flight_.size() + requested_.size(); }
+  uint64_t enqueued() const { return enqueued_; }  // ever; size() are left
   uint64_t writes_since_oldest_large() const {
     return large_.writes_since_oldest();
   }
@@ -151,6 +152,7 @@ class WriteQueue {
   // Of this turn, and of those before it while they gather.
   OperationQueue requested_;
   bool timed_writes_wait_ = false;  // among them
+  uint64_t enqueued_ = 0;
   std::optional<uint64_t> pause_ends_nanos_;
   WriteGathering gathered_;
   kv::HybridClock versions_;

@@ -47,6 +47,7 @@ Sender Dispatcher::OriginalSender(const Sender& server,
   }
   if (KV739_PLANTED(A1_forwarder_lends_its_role)) return sender;
   sender.requester = *std::move(original);
+  sender.forwarded = true;
   Authenticate(&sender);
   if (!requester_session) sender.in_sessions = server.in_sessions;
   return sender;
@@ -58,8 +59,10 @@ std::optional<kv::Result> Dispatcher::Authorize(
   const absl::Status may =
       sender.free
           ? trust_.CheckAdmin(sender.on_this_host, sender.requester.from)
-      : sender.known.ok() ? CheckRoles(*sender.requester.caller, request)
-                          : sender.known;
+      : sender.known.ok()
+          ? CheckRoles(*sender.requester.caller, request,
+                       sender.forwarded || sender.front_end == FrontEnd::kRedis)
+          : sender.known;
   if (may.ok()) return std::nullopt;
   const kv::Label label = kv::Label::Of(request);
   access_->Note(
@@ -116,9 +119,10 @@ void Dispatcher::Execute(const Sender& sender, Operation operation,
     return;
   }
   operation.session_caller = sender.in_sessions;
-  forwarder_->Forward({sender.front_end, std::move(operation),
-                       access_->PassOn(sender.requester), std::move(caller),
-                       time_left, sender.watches});
+  forwarder_->Forward(
+      {sender.front_end, std::move(operation),
+       sender.is_server ? nullptr : access_->PassOn(sender.requester),
+       std::move(caller), time_left, sender.watches});
 }
 
 }  // namespace kv739::server

@@ -38,7 +38,9 @@ struct Sender {
   bool free = false;  // has no credentials, and needs none for keys
   kv::SessionCaller in_sessions;
 
-  bool watches = false;  // set by watch_opener.h
+  bool forwarded = false;  // another server's front end has made the request
+  bool is_server = false;  // this server, on nobody's behalf; also set `free`
+  bool watches = false;    // set by watch_opener.h
   // Set by the front ends that accept backup and restore requests.
   bool on_this_host = false;
 };

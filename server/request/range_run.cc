@@ -67,8 +67,9 @@ class RangeRun final : public ForwardedCaller,
   }
   void Report() {
     const bool more = !walk_.done();
-    caller_->OnProgress(
-        {walk_.keys(), more, more ? position() : "", walk_.method()});
+    // Of a long key, as much as callers can send back.
+    const std::string next = position().substr(0, kv::kMaxKeyBytes + 1);
+    caller_->OnProgress({walk_.keys(), more, more ? next : "", walk_.method()});
   }
 
   const Dispatcher* const dispatcher_;

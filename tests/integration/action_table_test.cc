@@ -58,7 +58,8 @@ struct Ask {
 // backup_status_test.cc has the action that only frames carry.
 bool IsForClients(kv::Label label) {
   return !label.IsInternal() && label.action != kv::Action::kBackup &&
-         label.action != kv::Action::kQueue;
+         label.action != kv::Action::kQueue &&
+         label.action != kv::Action::kAwait;
 }
 
 bool TakesTtl(kv::Label label) {

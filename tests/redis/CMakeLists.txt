@@ -19,6 +19,8 @@ kv739_redis_test(redis_differential_long "integration;long" differential.py
 kv739_redis_test(redis_faults fault faults.py Faults)
 kv739_redis_test(redis_faults_check fault faults.py PlantedFaults)
 kv739_redis_test(redis_faults_long "fault;long" faults.py --kills 45 Faults)
+kv739_redis_test(redis_queues fault queues.py)
+kv739_redis_test(redis_collections integration stored_collections.py)
 kv739_redis_test(redis_listener integration listener.py)
 set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)
 
@@ -29,5 +31,6 @@ target_link_libraries(hiredis_program PRIVATE PkgConfig::HIREDIS)
 add_dependencies(kv739_cluster_tests hiredis_program)
 kv739_redis_test(redis_clients integration clients/run.py quick)
 kv739_redis_test(redis_clients_long "integration;long" clients/run.py frameworks)
+kv739_redis_test(redis_job_loss_long "fault;long" job_loss.py --jobs 20000 --stores kv739)
 
 kv739_limit_clusters()

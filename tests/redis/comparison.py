@@ -86,11 +86,17 @@ def canonical(name: bytes, reply: Reply) -> Reply:
             return resp.Error(reply.code)
         case b"KEYS" | b"HKEYS" | b"HVALS", list():
             return sorted(reply, key=repr)
+        case b"SMEMBERS" | b"SINTER" | b"SUNION" | b"SDIFF", list():
+            return sorted(reply, key=repr)
+        case _, resp.Other("~", members):
+            return resp.Other("~", sorted(members, key=repr))
+        case b"SSCAN", [cursor, members]:
+            return [cursor, sorted(members)]
         case b"HGETALL", list() if len(reply) % 2 == 0:
             return sorted(zip(reply[::2], reply[1::2]), key=repr)
         case b"HGETALL", resp.Map(pairs):
             return resp.Map(sorted(pairs, key=repr))
-        case b"HSCAN", [cursor, entries]:
+        case b"HSCAN" | b"ZSCAN", [cursor, entries]:
             return [cursor, canonical(b"HGETALL", entries)]
         case b"HELLO", list():
             return without_identity(list(zip(reply[::2], reply[1::2])))

@@ -34,13 +34,15 @@ DOCUMENTED: dict[str, tuple[str, str]] = {
         (f"SET a 1 EX {2 * TEN_YEARS_S}; EXPIRE a {TEN_YEARS_S * 3 // 2} LT; "
          f"EXPIRE a {TEN_YEARS_S * 5 // 4} GT; EVAL return(redis.call('ttl','a')<3.2e8) 0", "1"),
     "a key is not empty": ("SET  1", "Error(text='ERR"),
-    "a key has at most 256 bytes": (f"SET {'k' * 257} 1", "Error(text='ERR"),
-    "or 254 outside database 0": (f"SELECT 1; SET {'k' * 255} 1", "Error(text='ERR"),
+    "a key has at most 4,096 bytes": (f"SET {'k' * 4097} 1", "Error(text='ERR"),
     "a value has at most 1,024,000 bytes": ("SETRANGE a 1024000 x", "Error(text='ERR"),
-    "there are no lists, sets or streams": ("LPUSH a 1", "Error(text=\"ERR unknown command"),
+    "there are no consumer groups":
+        ("XGROUP CREATE a g $ MKSTREAM", "Error(text=\"ERR unknown command"),
+    "a blocking command in a script returns at once, as in Redis 7.2":
+        ("EVAL return(redis.call('blpop','a',0)) 0", "null"),
     "MULTI takes no command on all keys": ("MULTI; DBSIZE", "Error("),
     "a script may change its own copy of the libraries": ("EVAL string.len=nil 0", "null"),
-    "a script calls no command on all keys": ("EVAL return(redis.call('keys','*')) 0", "Error("),
+    "a script does not count all keys": ("EVAL return(redis.call('dbsize')) 0", "Error("),
 }
 
 
@@ -150,4 +152,4 @@ class PlantedFaults(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    fixture.run_tests(first_seed=1, seeds=15, max_failures=3)
+    fixture.run_tests(first_seed=1, seeds=24, max_failures=3)

@@ -14,7 +14,7 @@ import resp
 
 Words = list[Any]
 
-KEYS = [b"a", b"b", b"ab", b"{a}[b]*", b"\0\xff\r\n '\"", b"k" * 254]
+KEYS = [b"a", b"b", b"ab", b"{a}[b]*", b"\0\xff\r\n '\"", b"k" * 4096]
 DATABASES = [0, 1, 15]
 FIELDS = [b"f", b"g", b"fg", b"", b"\0\r\n"]
 PATTERNS = ["*", "a*", "?", "[a-b]", "[^a]*", "*b*", "\\a", "{a}\\[*", "k*k", "f*", "", "[", "a\\",
@@ -78,6 +78,54 @@ KEY_COMMANDS = [line.split() for line in """
     HSTRLEN key name; HINCRBY key name integer; HINCRBYFLOAT key name number
     HSCAN key cursor scan_option? scan_option?; PING value?; ECHO value
     """.strip().replace("\n", ";").split(";")]
+# By type. A sequence takes those of one or two types, so that most keys have the right one.
+COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n", ";").split(";")]
+                       for name, text in {
+    "list": """
+    LPUSH key element+; RPUSH key element+; RPUSH key elements; LPUSHX key element+
+    RPUSHX key element+; LPOP key count?; RPOP key count?; LLEN key; LRANGE key index index
+    LINDEX key index; LSET key index element; LREM key index element; LTRIM key index index
+    LPOS key element lpos_option? lpos_option?; LINSERT key place element element
+    LMOVE key key side side; RPOPLPUSH key key; LMPOP counted_keys side count_option?
+    BLPOP key+ timeout; BRPOP key+ timeout; BLMOVE key key side side timeout
+    BRPOPLPUSH key key timeout; BLMPOP timeout counted_keys side count_option?""",
+    "set": """
+    SADD key element+; SADD key elements; SREM key element+; SCARD key; SISMEMBER key element
+    SMISMEMBER key element+; SMEMBERS key; SSCAN key cursor whole_page; SMOVE key key element
+    SINTER key+; SUNION key+; SDIFF key+; SINTERSTORE key key+; SUNIONSTORE key key+
+    SDIFFSTORE key key+""",
+    "zset": """
+    ZADD key zadd_option? zadd_option? scored+; ZADD key scored+; ZADD key all_scored
+    ZREM key element+; ZCARD key; ZSCORE key element; ZMSCORE key element+
+    ZINCRBY key score element; ZCOUNT key bound bound; ZRANK key element; ZREVRANK key element
+    ZRANGE key index index range_option?; ZRANGE key bound bound BYSCORE range_option+
+    ZREVRANGE key index index range_option?; ZRANGEBYSCORE key bound bound range_option?
+    ZREVRANGEBYSCORE key bound bound range_option?; ZREMRANGEBYSCORE key bound bound
+    ZREMRANGEBYRANK key index index; ZPOPMIN key count?; ZPOPMAX key count?
+    BZPOPMIN key+ timeout; BZPOPMAX key+ timeout; ZSCAN key cursor whole_page
+    ZUNIONSTORE key counted_keys combining?; ZINTERSTORE key counted_keys combining?
+    ZADD lex equally_scored+; ZLEXCOUNT lex name_bound name_bound
+    ZRANGEBYLEX lex name_bound name_bound range_option?; ZREMRANGEBYLEX lex name_bound name_bound
+    ZREVRANGEBYLEX lex name_bound name_bound range_option?
+    ZRANGE lex name_bound name_bound BYLEX range_option?""",
+    "stream": """
+    XADD key trimming? new_id entry+; XADD key new_id entry; XADD key NOMKSTREAM new_id entry
+    XADD key new_id name long_text; XLEN key; XDEL key id+; XTRIM key trimming
+    XRANGE key id_bound id_bound count_option?; XREVRANGE key id_bound id_bound count_option?
+    XREAD count_option? STREAMS key id; XREAD STREAMS key key id id
+    XREAD blocking STREAMS key id""",
+    "hash": """
+    HSET key element value; HSET key entries; HSETNX key element value; HGET key element
+    HMGET key element+; HGETALL key; HDEL key element+; HLEN key; HKEYS key; HVALS key
+    HEXISTS key element; HSTRLEN key element; HINCRBY key element integer
+    HINCRBYFLOAT key element number; HSCAN key cursor whole_page""",
+    "string": """
+    BITFIELD key bit_operation+; BITFIELD key bit_operation+; BITFIELD_RO key bit_operation
+    GET key; SET key value""",
+}.items()}
+ANY_TYPE = [line.split() for line in """
+    DEL key; TYPE key; EXISTS key+; RENAME key key; COPY key key copy_option?; EXPIRE key seconds
+    TTL key""".strip().replace("\n", ";").split(";")]
 ALSO_IN_MULTI = [line.split() for line in """
     SELECT database; SELECT database; SELECT database; UNWATCH; TIME; CLIENT GETNAME
     CLIENT SETNAME name; CONFIG GET DATABASES; NOTHING value?; CLIENT NOTHING
@@ -134,6 +182,7 @@ class Arguments:
         self.keys = source.sample(KEYS, source.randint(2, len(KEYS)))
         self.multiples = source.sample(range(1, 300_000), 5000)
         self.allow_past = True
+        self.last_ms = 1
 
     def one(self, *choices: Sequence[Any]) -> Words:
         return [self.random.choice(self.random.choice(choices))]
@@ -229,6 +278,105 @@ class Arguments:
     def protocol(self) -> Words:
         return self.one([2, 3, 2, 3, 1, 4, "x"])
 
+    def element(self) -> Words:
+        return self.one(FIELDS, range(5), range(200), [b"e" * 600, b"e" * 599 + b"f"])
+
+    def long_text(self) -> Words:
+        return [b"t" * self.random.choice([400, 500, 3000])]
+
+    def elements(self) -> Words:
+        padding = b"." * self.random.choice([0, 20, 450])
+        return [b"%d%b" % (self.random.randrange(200), padding) for _ in range(150)]
+
+    def entries(self) -> Words:
+        return self.elements()
+
+    def count(self) -> Words:
+        return self.one(range(4), range(100), [-1, "x", MAX])
+
+    def count_option(self) -> Words:
+        return self.fill(["COUNT", "count"])
+
+    def counted_keys(self) -> Words:
+        keys = self.fill(["key+"])
+        return [self.random.choice([len(keys)] * 9 + [0, 9]), *keys]
+
+    def side(self) -> Words:
+        return self.either("LEFT", "RIGHT")
+
+    def place(self) -> Words:
+        return self.either("BEFORE", "AFTER")
+
+    def timeout(self) -> Words:
+        return self.one(["0.002"] * 5 + ["-1", "x"])
+
+    def blocking(self) -> Words:
+        return ["BLOCK", *self.one([1, 1, 1, -1, "x"])]
+
+    def lpos_option(self) -> Words:
+        return self.either("RANK small", "COUNT count", "MAXLEN count")
+
+    def small(self) -> Words:
+        return self.one(range(-3, 4))
+
+    def whole_page(self) -> Words:
+        return ["COUNT", 100_000, *self.either("", "MATCH pattern"), "COUNT", 100_000]
+
+    def score(self) -> Words:
+        return self.one(range(-3, 4), range(50), ["0.1", "-2.5", "1e30", "inf", "-inf", "nan", ""])
+
+    def scored(self) -> Words:
+        return self.score() + self.element()
+
+    def all_scored(self) -> Words:
+        return [word for one in self.elements() for word in (self.random.randrange(50), one)]
+
+    def equally_scored(self) -> Words:
+        return [0, *self.element()]
+
+    def lex(self) -> Words:
+        return ["lex"]
+
+    def zadd_option(self) -> Words:
+        return self.either("NX", "XX", "GT", "LT", "CH", "INCR")
+
+    def bound(self) -> Words:
+        return [self.random.choice(["", "", "("]) + str(*self.one(["-inf", "+inf"], self.score()))]
+
+    def name_bound(self) -> Words:
+        name = resp.to_bytes(*self.element())
+        return self.one([b"-", b"+", b"[" + name, b"[" + name, b"(" + name, b"x"])
+
+    def range_option(self) -> Words:
+        return self.either("WITHSCORES", "WITHSCORES", "REV", "LIMIT small small")
+
+    def combining(self) -> Words:
+        return self.either("WEIGHTS small", "WEIGHTS small small", "AGGREGATE MIN", "AGGREGATE MAX")
+
+    def new_id(self) -> Words:
+        self.last_ms += self.random.choice([0, 1, 1])
+        return self.one([f"{self.last_ms}-*", f"{self.last_ms}-1", self.last_ms, "0-0", "1-x"])
+
+    def id(self) -> Words:
+        ms = self.random.randint(0, self.last_ms)
+        return self.one([ms, f"{ms}-0", f"{ms}-1"], [0, ms, ms, "x"])
+
+    def id_bound(self) -> Words:
+        return self.one(["-", "+"], self.id(), [f"({self.id()[0]}"])
+
+    def trimming(self) -> Words:
+        return self.either("MAXLEN count", "MAXLEN = count", "MINID id")
+
+    def bit_operation(self) -> Words:
+        field = self.one(["u1", "u8", "i8", "i5", "u16", "i64", "u63", "u64"]) + self.one(
+            range(20), ["#0", "#3", -1])
+        return self.random.choice([
+            ["GET", *field], ["SET", *field, *self.integer()], ["INCRBY", *field, *self.integer()],
+            ["OVERFLOW", *self.either("WRAP", "SAT", "FAIL"), "INCRBY", *field, *self.integer()]])
+
+    def copy_option(self) -> Words:
+        return self.either("REPLACE", "DB database")
+
     def stored_script(self) -> Words:
         return self.one(STORED_SCRIPTS)
 
@@ -241,6 +389,11 @@ class Generator:
     def __init__(self, seed: int, now_s: int) -> None:
         self.random = random.Random(seed)
         self.arguments = Arguments(self.random, now_s)
+        self.commands = KEY_COMMANDS
+        if seed % 2 == 0:
+            kinds = list(COLLECTION_COMMANDS.values())
+            main = kinds[seed // 2 % len(kinds)]
+            self.commands = 4 * main + self.random.choice(kinds) + ANY_TYPE
 
     def sequence(self, length: int) -> list[Episode]:
         """Uses connections 0 and 1, and at its end reads every key through connection 2."""
@@ -271,7 +424,7 @@ class Generator:
         """One command comes between WATCH and MULTI, so no key returns to its watched state."""
         self.arguments.allow_past = False
         between = self.random.choices(
-            [self.draw(KEY_COMMANDS), self.forwarded(), ["FLUSHDB"], ["UNWATCH"]], [20, 4, 1, 1])
+            [self.draw(self.commands), self.forwarded(), ["FLUSHDB"], ["UNWATCH"]], [20, 4, 1, 1])
         self.arguments.allow_past = True
         watch = self.arguments.fill(["WATCH", "key+"])
         if self.random.random() < 0.2:
@@ -297,12 +450,13 @@ class Generator:
             return self.forwarded()
         if kind < 0.2:
             return self.script()
-        return self.draw(ALSO_IN_MULTI if kind < 0.25 else KEY_COMMANDS)
+        return self.draw(ALSO_IN_MULTI if kind < 0.25 else self.commands)
 
     def forwarded(self) -> Words:
         declared = self.arguments.fill(["key?", "key?"])
+        commands = [words for words in self.commands if not {"timeout", "blocking"} & set(words)]
         return [self.random.choice(["EVAL", "EVAL", "EVAL", "EVAL_RO"]),
-                self.random.choice(FORWARDERS), len(declared), *declared, *self.draw(KEY_COMMANDS)]
+                self.random.choice(FORWARDERS), len(declared), *declared, *self.draw(commands)]
 
     def script(self) -> Words:
         key_count = self.random.choice([2] * 20 + [-1, 4, "x"])
@@ -340,6 +494,9 @@ class Generator:
 
 
 def final_state() -> Episode:
-    reads = [command(name, key) for key in KEYS for name in ("TYPE", "GET", "HGETALL", "PTTL")]
+    lines = ["TYPE", "GET", "HGETALL", "PTTL", "SMEMBERS", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES",
+             "XRANGE - +"]
+    reads = [command(name, key, *rest) for key in [*KEYS, b"lex"]
+             for name, *rest in map(str.split, lines)]
     return [Step(2, [command("SELECT", database), command("KEYS", "*"), *reads])
             for database in DATABASES]

@@ -14,6 +14,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/substitute.h"
 #include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/queues/hand_overs.h"
 #include "server/frontend/redis/session.h"
 #include "tests/simulation/sim_redis_keys.h"
 #include "tests/simulation/world.h"
@@ -115,8 +116,11 @@ class RedisClients : public Workload {
 
     RedisClients& owner;
     SimClient* const client;
-    redis::Executor executor{this, /*pool=*/nullptr, {}};
-    redis::Services services{this, &executor};
+    redis::Executor executor{
+        this, /*pool=*/nullptr, {.server_id = owner.random_.Next() << 8}};
+    redis::HandOvers hand_overs{this, &executor};
+    redis::Services services{
+        .backend = this, .executor = &executor, .hand_overs = &hand_overs};
   };
 
   struct Connection : redis::Session::Output {
@@ -137,6 +141,9 @@ class RedisClients : public Workload {
     void Add(std::string reply) override { owner.OnReply(this, reply); }
     bool IsFull() const override { return false; }
     void OnProgress() override {}
+    void Abort(absl::string_view why) override { owner.Fail(std::string(why)); }
+    uint64_t added_bytes() const override { return 0; }
+    uint64_t AcknowledgedBytes() override { return 0; }
 
     RedisClients& owner;
     std::shared_ptr<redis::Session> session;

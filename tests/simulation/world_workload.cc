@@ -9,6 +9,19 @@
 
 namespace kv739::world {
 
+namespace {
+
+// The answer says nothing about the keys.
+bool OnlyReserves(const kv::Request& request, const kv::Result& result) {
+  using enum kv::Extension::Reserve;
+  const kv::Extension::Reserve mode = request.reserve();
+  return mode == kRenew || mode == kRelease ||
+         ((mode == kWait || mode == kTry) && result.ok() &&
+          !result.transaction->succeeded);
+}
+
+}  // namespace
+
 void Workload::Fail(const std::string& what) {
   world_->checks().Fail(absl::StrCat(property_, " ", what));
 }
@@ -44,7 +57,8 @@ void Workload::Execute(SimClient* client, kv::Request request,
         world_->journal().Note(
             property_, static_cast<uint64_t>(call->request.action),
             static_cast<uint64_t>(result.code), result.version);
-        if (call->request.HasKey() || call->request.IsTransaction()) {
+        if ((call->request.HasKey() || call->request.IsTransaction()) &&
+            !OnlyReserves(call->request, result)) {
           model().End(call.get(), result, result.code == kv::Code::kUnknown);
         }
         done(*call, std::move(result));

@@ -5,12 +5,14 @@
 #include "client/backup/files/block_file.h"
 #include "client/backup/files/record_reader.h"
 #include "kv/base/coding.h"
+#include "kv/base/page_key.h"
 
 namespace kv739::backup {
 namespace {
 
 constexpr size_t kMaxRecordOverhead = 1 + 6 * kv::kMaxVarintBytes;
-static_assert(kMaxRecordOverhead + kv::kMaxKeyBytes + kv::kMaxValueBytes <=
+static_assert(kMaxRecordOverhead + kv::kMaxStoredKeyBytes +
+                      kv::kMaxValueBytes <=
                   kMaxBlockBytes,
               "larger records need a new format");
 
@@ -103,7 +105,7 @@ absl::StatusOr<bool> RecordReader::Next() {
 }
 
 const char* RecordReader::FindFault(const Record& next) const {
-  if (next.key.size() > kv::kMaxKeyBytes ||
+  if (next.key.size() > kv::kMaxStoredKeyBytes ||
       next.value.size() > kv::kMaxValueBytes) {
     return "a key or a value exceeds the size limit";
   }

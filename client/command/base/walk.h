@@ -1,4 +1,4 @@
-// Runs a kv::KeyWalk through the library.
+// Runs a kv::KeyWalk, or the requests for a collection, through the library.
 #ifndef KV739_CLIENT_COMMAND_BASE_WALK_H_
 #define KV739_CLIENT_COMMAND_BASE_WALK_H_
 
@@ -19,6 +19,26 @@ inline int AdvanceWalk(kv739_client* client, int timeout_ms, kv::KeyWalk* walk,
   if (page != nullptr && result.page != nullptr)
     *page = std::move(*result.page);
   return KV739_OK;
+}
+
+// Completes a kv::CollectionRun or a kv::ElementListing. `code` gets that of
+// the last request.
+template <typename Run>
+absl::Status CompleteRun(kv739_client* client, int timeout_ms, Run* run,
+                         int* code) {
+  absl::Status status;
+  while (status.ok() && !run->done()) {
+    kv::Result result;
+    *code = client::Execute(client, run->Next(), timeout_ms, &result);
+    status = run->Add(std::move(result));
+  }
+  return status;
+}
+
+// So that a listing includes long keys.
+inline kv::Request WithLongKeys(kv::Request request) {
+  request.extension = kv::Extend();
+  return request;
 }
 
 }  // namespace kv739::command

@@ -35,7 +35,7 @@ class PrefixDeleter {
 
 int PrefixDeleter::Run() {
   if (arguments_.yes && !arguments_.dry_run) return DeleteKeys();
-  kv::KeyWalk count(kv::KeyWalk::Kind::kCount, FirstPage());
+  kv::KeyWalk count(kv::KeyWalk::Kind::kCount, WithLongKeys(FirstPage()));
   if (const int exit = Finish(&count, "counting: "); exit != kOk) return exit;
   const std::string keys = Count(count.keys(), "key") + Scope();
   if (arguments_.dry_run) {

@@ -13,6 +13,7 @@
 #include "client/command/base/option_values.h"
 #include "client/command/base/protected_word.h"
 #include "client/command/keys/deletion.h"
+#include "client/command/keys/elements.h"
 #include "client/command/keys/listing.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/text.h"
@@ -35,6 +36,7 @@ struct KeyArguments {
   bool many = false;              // --prefix or --all
   bool may_use_session = false;   // of --session-file
   std::optional<uint64_t> at_least;
+  ElementArguments elements;
   ScanArguments scan;
   DeletePrefixArguments deletion;
 };
@@ -124,6 +126,17 @@ void TakeGet(CLI::App* verb, KeyArguments* a) {
                    "With --prefix: maximum number of keys")
       ->check(WholeNumber())
       ->needs(prefix);
+  verb->add_flag("--elements", a->elements.wanted,
+                 "Show any key as elements; it may have up to 4,096 bytes")
+      ->excludes(prefix, output);
+  verb->add_option("--offset", a->elements.offset,
+                   "Of a collection: the first element to show, from 0")
+      ->check(CLI::NonNegativeNumber)
+      ->excludes(prefix);
+  verb->add_option("--count", a->elements.count,
+                   "Of a collection: maximum number of elements (default: 100)")
+      ->check(CLI::Range(1, 1000000))
+      ->excludes(prefix);
   TakeConsistency(verb, a, prefix);
   verb->footer(
       "With several keys, each line has a key, a tab and the value, as in "
@@ -253,6 +266,9 @@ Json WriteJson(const KeyArguments& a, const KeyResult& r, const char* flag) {
 int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
   Json json = {{"key", ValueJson(a.key)}, {"found", r.code == 0}};
   if (!r.value) return ReportNo(context, json, "no such key: " + Escape(a.key));
+  if (kv::IsCollection(r.item.type)) {
+    return ShowElements(context, a.key, a.elements, a.several);
+  }
   if (context.options.json) {
     json["value"] = ValueJson(*r.value);
     json["version"] = r.version;
@@ -411,6 +427,9 @@ absl::StatusOr<std::string> ReadValue(const Context& context,
 // `failed`: the request failed, as opposed to finding no key.
 int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
              bool* failed) {
+  if (a.elements.wanted) {
+    return ShowElements(context, a.key, a.elements, a.several);
+  }
   *failed = true;
   const absl::StatusOr<std::string> value = ReadValue(context, a.value);
   if (!value.ok()) return context.FailUsage(value.status());

@@ -63,11 +63,17 @@ class KeyPrinter {
 
 void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
   const bool with_values = !arguments_.keys_only;
+  const bool is_collection = kv::IsCollection(entry.type);
+  const std::string summary =
+      is_collection ? absl::StrCat("(a ", kv::NameOf(entry.type), ")") : "";
+  const std::string& value = is_collection ? summary : entry.value;
   std::ostream& out = context_.io.out;
   if (context_.options.json) {
     std::string line = R"({"key":)";
     transfer::AppendJsonBytes(entry.key, &line);
-    if (with_values) {
+    if (is_collection) {
+      absl::StrAppend(&line, R"(,"type":")", kv::NameOf(entry.type), "\"");
+    } else if (with_values) {
       line += R"(,"value":)";
       transfer::AppendJsonBytes(entry.value, &line);
     }
@@ -75,7 +81,7 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
     out << line;
   } else if (arguments_.nul) {
     if (!warned_ && (absl::StrContains(entry.key, '\0') ||
-                     (with_values && absl::StrContains(entry.value, '\0')))) {
+                     (with_values && absl::StrContains(value, '\0')))) {
       warned_ = true;
       context_.io.err << "kv739: warning: the output is ambiguous, because key "
                       << Escape(entry.key)
@@ -83,10 +89,10 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
                       << std::endl;
     }
     out << entry.key << '\0';
-    if (with_values) out << entry.value << '\0';
+    if (with_values) out << value << '\0';
   } else {
     out << Escape(entry.key);
-    if (with_values) out << '\t' << Escape(entry.value);
+    if (with_values) out << '\t' << Escape(value);
     out << '\n';
   }
 }

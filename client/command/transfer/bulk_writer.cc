@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "client/api/requests.h"
+#include "client/command/base/walk.h"
+#include "kv/collection/members.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -16,6 +18,31 @@ constexpr size_t kWindowRecords = 2048;
 constexpr size_t kWindowBytes = 8 << 20;
 // With a rate, batches are small enough to keep the load even.
 constexpr uint64_t kBatchesPerSecond = 50;
+
+// Each may change several pages.
+constexpr size_t kElementsPerCommit = 500;
+
+size_t ElementsOfCommit(absl::Span<const kv::Element> elements) {
+  size_t count = 0;
+  size_t bytes = 0;
+  while (count < std::min(elements.size(), kElementsPerCommit) &&
+         bytes < kv::kMaxValueBytes) {
+    for (const std::string& word : elements[count++]) bytes += word.size();
+  }
+  return count;
+}
+
+void AddElements(const Record& record, absl::Span<const kv::Element> elements,
+                 kv::Collection& all) {
+  for (const kv::Element& element : elements) kv::AddElement(all, element);
+  if (all.type() != kv::ValueType::kStream || record.more ||
+      elements.end() != absl::MakeSpan(record.elements).end()) {
+    return;
+  }
+  all.set_last_id(std::max(
+      all.last_id(),
+      kv::StreamId::Parse(record.last_id).value_or(kv::StreamId()).Order()));
+}
 
 size_t BytesOf(const Record& record) {
   return record.key.size() + record.value.size();
@@ -37,10 +64,64 @@ BulkWriter::~BulkWriter() {
 }
 
 bool BulkWriter::Add(Record record) {
+  if (kv::IsCollection(record.type) && !EncodeSmall(&record)) {
+    return Finish().code == KV739_OK && WriteElements(record);
+  }
   batch_bytes_ += BytesOf(record);
   batch_.push_back(std::move(record));
   return (batch_.size() < batch_size_ && batch_bytes_ < kBatchBytes) ||
          SendBatch();
+}
+
+bool BulkWriter::EncodeSmall(Record* record) {
+  if (record->offset > 0 || record->more) return false;
+  kv::CollectionRun run(record->key, {record->type, true, 0, random_()},
+                        [&](kv::Collection& all) {
+                          AddElements(*record, record->elements, all);
+                        });
+  if (record->elements.size() > kElementsPerCommit || !run.StartAt({}).ok() ||
+      run.done()) {
+    return false;
+  }
+  const auto& steps = run.Next().As<kv::Transaction>()->branches[kv::kThen];
+  if (steps.size() > 1) return false;
+  record->value = steps.front().value;
+  record->elements = {};
+  return true;
+}
+
+bool BulkWriter::WriteElements(const Record& record) {
+  bool creates = record.offset == 0;
+  if (creates) skips_collection_ = false;
+  absl::Status status;
+  int code = KV739_OK;
+  absl::Span<const kv::Element> rest = record.elements;
+  while (status.ok() && !skips_collection_) {
+    const size_t count = ElementsOfCommit(rest);
+    kv::CollectionRun run(
+        record.key, {record.type, creates, record.ttl_ms, random_()},
+        [&](kv::Collection& all) {
+          // A collection that expired during the import stays expired.
+          const bool exists = run.root().version != 0;
+          skips_collection_ = creates ? options_.if_absent && exists : !exists;
+          if (!skips_collection_) AddElements(record, rest.first(count), all);
+        });
+    status = CompleteRun(client_, options_.timeout_ms, &run, &code);
+    creates = false;
+    rest.remove_prefix(count);
+    if (rest.empty()) break;
+  }
+  const std::lock_guard lock(mutex_);
+  if (status.ok()) {
+    if (record.offset == 0) {
+      ++(skips_collection_ ? counts_.existing : counts_.written);
+    }
+    return true;
+  }
+  if (code >= 0) code = KV739_E_REFUSED;
+  ++(kv739_maybe_applied(code) != 0 ? counts_.unknown : counts_.failed);
+  failure_ = {code, record.Place(), std::string(status.message())};
+  return false;
 }
 
 WriteFailure BulkWriter::Finish() {
@@ -103,6 +184,9 @@ void BulkWriter::Send(Write* write) {
   const Record& record = write->record;
   kv::Request put{
       {kv::Action::kPut, record.key, record.value, kv::PutOptions(record)}};
+  if (kv::IsCollection(record.type) || record.key.size() > kv::kMaxKeyBytes) {
+    put.extension = kv::Extend();
+  }
   // Version 0 means that the key is absent.
   put.options.Set(options_.if_absent ? kv::Option::kIfVersion
                                      : kv::Option::kBlind);

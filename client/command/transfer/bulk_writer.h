@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <deque>
 #include <mutex>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,10 @@ class BulkWriter {
     Record record;
   };
 
+  // Gives a collection without pages its root as the value.
+  bool EncodeSmall(Record* record);
+  // Waits for each commit. Nothing else is in flight.
+  bool WriteElements(const Record& record);
   bool SendBatch();
   // The writes to send now. `mutex_` is held.
   std::vector<Write*> TakeReady();
@@ -78,6 +83,9 @@ class BulkWriter {
   // Of the calling thread.
   std::vector<Record> batch_;
   size_t batch_bytes_ = 0;
+  bool skips_collection_ = false;  // the rest of the current one
+  std::mt19937_64 random_{(uint64_t{std::random_device()()} << 32) |
+                          std::random_device()()};
   Clock::time_point next_batch_ = Clock::now();  // as the rate allows
 
   // std::mutex: Debian's abseil is not built for the thread sanitizer.

@@ -1,8 +1,12 @@
 #include "client/command/transfer/encoder.h"
 
+#include <algorithm>
+#include <vector>
+
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/collection/members.h"
 #include "kv/request/options.h"
 #include "kv/text/text.h"
 
@@ -38,6 +42,8 @@ void AppendCsvField(absl::string_view text, std::string* out) {
   }
   out->append(text.data(), text.size()).push_back('"');
 }
+
+constexpr char kLongKeyField[] = R"(,"long_key":true)";
 
 bool FitsCsv(absl::string_view bytes) {
   return !absl::StrContains(bytes, '\0') && IsUtf8(bytes);
@@ -84,9 +90,14 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
     out->append(R"({"key":)");
     append(key, out);
+    if (key.size() > kv::kMaxKeyBytes) out->append(kLongKeyField);
     out->append(R"(,"value":)");
     append(value, out);
     EndJsonLine(item, out);
+  } else if (key.size() > kv::kMaxKeyBytes) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("key ", Excerpt(key), " has more than ", kv::kMaxKeyBytes,
+                     " bytes, which CSV cannot express; use --format jsonl"));
   } else if (lost.mask() != 0) {
     return absl::InvalidArgumentError(
         absl::StrCat("key ", Excerpt(key), " holds ", lost.newest().phrase,
@@ -106,6 +117,55 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
         "jsonl"));
   }
   return absl::OkStatus();
+}
+
+absl::StatusOr<Encoder::Position> Encoder::AppendElements(
+    absl::string_view key, kv::Millis ttl_ms, kv::Collection& all,
+    const Position& from, std::string* out) const {
+  constexpr size_t kElementsPerLine = 1000;
+  constexpr size_t kBytesPerLine = 256 << 10;
+  if (format != Format::kJsonLines) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("key ", Excerpt(key), " holds a ", kv::NameOf(all.type()),
+                     ", which CSV cannot express; use --format jsonl"));
+  }
+  uint64_t first = std::min(from.rank, all.size());
+  if (!from.order.empty() &&
+      (first == all.size() || all.OrderAt(first) != from.order)) {
+    first = all.LowerBound(kv::Collection::kMain, from.order);
+  }
+  const std::vector<kv::Element> elements = kv::ReadElements(
+      all, {.first = first, .count = kElementsPerLine}, kBytesPerLine);
+  Position next = {from.written + elements.size(), first + elements.size()};
+  next.more = next.rank < all.size();
+  if (next.more) next.order = all.OrderAt(next.rank);
+
+  const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
+  out->append(R"({"key":)");
+  append(key, out);
+  if (key.size() > kv::kMaxKeyBytes) out->append(kLongKeyField);
+  absl::StrAppend(out, R"(,"type":")", kv::NameOf(all.type()), R"(","offset":)",
+                  from.written, R"(,"elements":[)");
+  for (const kv::Element& element : elements) {
+    if (&element != &elements.front()) out->push_back(',');
+    for (const std::string& word : element) {
+      out->push_back(&word == &element.front() ? '[' : ',');
+      append(word, out);
+    }
+    out->push_back(']');
+  }
+  out->push_back(']');
+  if (from.written == 0 && ttl_ms > 0) {
+    absl::StrAppend(out, R"(,"ttl_ms":)", ttl_ms);
+  }
+  if (next.more) {
+    out->append(R"(,"more":true)");
+  } else if (all.type() == kv::ValueType::kStream) {
+    absl::StrAppend(out, R"(,"last_id":")",
+                    kv::StreamId::OfOrder(all.last_id()).ToString(), "\"");
+  }
+  out->append("}\n");
+  return next;
 }
 
 }  // namespace kv739::command::transfer

@@ -6,9 +6,11 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "client/command/transfer/record.h"
 #include "kv/base/item.h"
+#include "kv/collection/elements.h"
 
 namespace kv739::command::transfer {
 
@@ -23,6 +25,21 @@ struct Encoder {
   // rejects an item with any other attribute.
   absl::Status Append(absl::string_view key, const kv::ItemView& item,
                       std::string* out) const;
+
+  // Where the next line of a collection begins.
+  struct Position {
+    uint64_t written = 0;  // elements
+    uint64_t rank = 0;
+    std::string order;  // of the element that had this rank
+    bool more = true;
+  };
+  // Appends one line, and returns the position after it. The collection may
+  // have changed since the last. INVALID_ARGUMENT for CSV.
+  absl::StatusOr<Position> AppendElements(absl::string_view key,
+                                          kv::Millis ttl_ms,
+                                          kv::Collection& all,
+                                          const Position& from,
+                                          std::string* out) const;
 };
 
 // A JSON string, or {"base64":"..."} if the bytes are not UTF-8.

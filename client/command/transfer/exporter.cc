@@ -42,9 +42,11 @@ class Exporter {
   void ScanServer(Context& connection, ClusterClient* client,
                   const std::string& address);
   void ConnectAndScanServer();
-  // Both return false if the export cannot continue.
+  // These return false if the export cannot continue.
   bool Add(absl::string_view key, const kv::ItemView& item);
   bool WritePage(uint32_t next_slot);
+  bool AddCollection(kv739_client* client, int timeout_ms,
+                     const kv::ScanPage::Entry& entry, uint32_t next_slot);
   void NoteMissing(uint32_t slot, const std::string& why);
   std::string MissingSlots() const;
   void Summarize() const;
@@ -61,6 +63,7 @@ class Exporter {
   std::vector<std::pair<uint32_t, uint32_t>> missing_;
   uint32_t missing_count_ = 0;
   std::string why_missing_;
+  uint64_t collections_left_out_ = 0;  // a stale read cannot walk a tree
 };
 
 int Exporter::Run() {
@@ -78,7 +81,7 @@ int Exporter::Run() {
                      keys_ > 0 ? "; the export is incomplete" : ""));
   }
   Summarize();
-  return missing_.empty() ? kOk : kDegraded;
+  return missing_.empty() && collections_left_out_ == 0 ? kOk : kDegraded;
 }
 
 bool Exporter::Add(absl::string_view key, const kv::ItemView& item) {
@@ -103,6 +106,43 @@ bool Exporter::WritePage(uint32_t next_slot) {
   return context_.io.out.good();
 }
 
+bool Exporter::AddCollection(kv739_client* client, int timeout_ms,
+                             const kv::ScanPage::Entry& entry,
+                             uint32_t next_slot) {
+  transfer::Encoder::Position position;
+  while (position.more) {
+    std::string line;
+    absl::StatusOr<transfer::Encoder::Position> next;
+    kv::CollectionRun run(entry.key, {}, [&](kv::Collection& all) {
+      line.clear();
+      next = encoder_.AppendElements(entry.key, entry.ttl_ms, all, position,
+                                     &line);
+    });
+    // The scan has read the root, which is all of a small collection.
+    absl::Status status =
+        position.written == 0 ? run.StartAt(entry) : absl::OkStatus();
+    int code = KV739_OK;
+    if (status.ok()) status = CompleteRun(client, timeout_ms, &run, &code);
+    if (code < 0) {
+      failure_ = {ExitOf(code), kv739_last_error()};
+      return false;
+    }
+    // Deleted or replaced since the scan.
+    if (run.root().version == 0 || run.root().type != entry.type) return true;
+    status.Update(next.status());
+    if (!status.ok()) {
+      failure_ = {absl::IsInvalidArgument(status) ? kUsage : kUnreachable,
+                  std::string(status.message())};
+      return false;
+    }
+    if (position.written == 0) ++keys_;
+    position = *std::move(next);
+    page_ += line;
+    if (position.more && !WritePage(next_slot)) return false;
+  }
+  return true;
+}
+
 void Exporter::ScanCluster() {
   const absl::StatusOr<kv739_client*> client = context_.Data();
   if (!client.ok()) {
@@ -111,8 +151,9 @@ void Exporter::ScanCluster() {
   }
   const auto timeout_ms = static_cast<int>(
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
-  kv::KeyWalk walk(kv::KeyWalk::Kind::kList,
-                   kv::ScanPageRequest({.prefix = arguments_.prefix}));
+  kv::KeyWalk walk(
+      kv::KeyWalk::Kind::kList,
+      WithLongKeys(kv::ScanPageRequest({.prefix = arguments_.prefix})));
   while (!walk.done()) {
     kv::ScanPage page;
     if (const int code = AdvanceWalk(*client, timeout_ms, &walk, &page)) {
@@ -120,7 +161,11 @@ void Exporter::ScanCluster() {
       return;
     }
     for (const kv::ScanPage::Entry& entry : page.entries) {
-      if (!Add(entry.key, entry.View())) return;
+      if (kv::IsCollection(entry.type)
+              ? !AddCollection(*client, timeout_ms, entry, page.next_slot)
+              : !Add(entry.key, entry.View())) {
+        return;
+      }
     }
     if (!WritePage(page.next_slot)) return;
   }
@@ -180,7 +225,11 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
       return;
     }
     for (v1::ScanResponse::Entry& entry : *page.mutable_entries()) {
-      if (!Add(entry.key(), DecodeItem(&entry).View())) return;
+      if (!entry.collection().empty()) {
+        ++collections_left_out_;
+      } else if (!Add(entry.key(), DecodeItem(&entry).View())) {
+        return;
+      }
     }
     if (!WritePage(page.next_slot()) || !page.more()) return;
     request.set_slot(page.next_slot());
@@ -212,6 +261,9 @@ void Exporter::Summarize() const {
                                    {"stale", arguments_.stale},
                                    {"missing_slots", MissingSlots()}};
     if (ttls_lost_ > 0) json["ttls_omitted"] = ttls_lost_;
+    if (collections_left_out_ > 0) {
+      json["collections_omitted"] = collections_left_out_;
+    }
     err << json << std::endl;
     return;
   }
@@ -221,6 +273,14 @@ void Exporter::Summarize() const {
               ? " from one server; the latest writes may be missing"
               : "; this is a scan, not a snapshot of one instant")
       << std::endl;
+  if (collections_left_out_ > 0) {
+    context_.Fail(
+        kDegraded,
+        absl::StrCat("the export lacks ",
+                     Count(collections_left_out_, "collection"),
+                     ", which one server cannot export; recover the group, or "
+                     "export from a backup"));
+  }
   if (missing_.empty()) return;
   context_.Fail(kDegraded,
                 absl::StrCat("the export lacks ", missing_count_, " of ",

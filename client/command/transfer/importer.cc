@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -36,7 +37,8 @@ struct InputCounts {
   uint64_t valid = 0;
   uint64_t filtered = 0;  // without the prefix
   uint64_t bad = 0;
-  kv::Options options;  // of the put that needs the highest feature level
+  kv::Options options;    // of the put that needs the highest feature level
+  bool extended = false;  // it has collections or long keys
   transfer::Omissions omitted;
 
   bool operator==(const InputCounts&) const = default;
@@ -74,7 +76,7 @@ absl::Status FileError(absl::string_view what, const std::string& path) {
 std::string DatabaseKeyProblem(kv739::redis::Database database,
                                absl::string_view key) {
   const size_t limit =
-      kv::kMaxKeyBytes - kv739::redis::PrefixOf(database).size();
+      kv::kMaxLongKeyBytes - kv739::redis::PrefixOf(database).size();
   if (key.size() <= limit) return "";
   return absl::StrCat("the key has ", key.size(),
                       " bytes; the limit in database ", database, " is ",
@@ -156,6 +158,8 @@ class Importer {
                                 absl::string_view text);
   // Why the target cannot take a record that is otherwise valid, or "".
   std::string TargetProblem(const transfer::Record& record);
+  // The records of a collection must follow each other, and be complete.
+  std::string SequenceProblem(const transfer::Record& record);
   absl::Status SkipBad(const transfer::Record& record, absl::string_view text);
   // A Redis may change between the passes, so the last one counts. Of a file,
   // the first one does.
@@ -194,6 +198,8 @@ class Importer {
   std::optional<InputCounts> checked_;          // of the first of two passes
   std::optional<uint64_t> checked_bytes_;
   InputCounts read_;
+  // The key, type and offset with which a collection continues.
+  std::optional<std::tuple<std::string, kv::ValueType, uint64_t>> expected_;
   transfer::WriteCounts written_;
 };
 
@@ -312,7 +318,8 @@ absl::Status Importer::Open() {
 // Fails only if a server is known to be too old. Otherwise the cluster is about
 // to reach the level, or the writes report what is wrong.
 absl::Status Importer::CheckLevel() {
-  const uint32_t level = read_.options.level();
+  const uint32_t level =
+      read_.extended ? kv::kCollectionLevel : read_.options.level();
   if (level <= checked_level_) return absl::OkStatus();
   checked_level_ = level;
   std::vector<std::string> old;
@@ -325,7 +332,9 @@ absl::Status Importer::CheckLevel() {
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
-      absl::StrCat("the input has keys with ", read_.options.newest().phrase,
+      absl::StrCat("the input has keys with ",
+                   read_.extended ? "collections or long names"
+                                  : read_.options.newest().phrase,
                    ", which need feature level ", level, ": upgrade ",
                    absl::StrJoin(old, ", ")));
 }
@@ -383,6 +392,11 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
     return {redis_ ? status.code() : absl::StatusCode::kInvalidArgument,
             absl::StrCat(name_, ": ", status.message())};
   }
+  if (const auto open = std::exchange(expected_, std::nullopt)) {
+    ShowNote(absl::StrCat("the input ends inside the collection ",
+                          transfer::Excerpt(std::get<0>(*open)),
+                          "; is it truncated?"));
+  }
   if (checked_ && !redis_ && *checked_ != read_) {
     return InputError("the file has changed during the import");
   }
@@ -421,11 +435,14 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     return false;
   }
   if (!record->bad()) record->problem = TargetProblem(*record);
+  if (!record->bad()) record->problem = SequenceProblem(*record);
   if (record->bad()) {
     if (absl::Status s = SkipBad(*record, text); !s.ok()) return s;
     return false;
   }
-  ++read_.valid;
+  if (record->offset == 0) ++read_.valid;
+  read_.extended |=
+      kv::IsCollection(record->type) || record->key.size() > kv::kMaxKeyBytes;
   const kv::Options options = kv::PutOptions(*record);
   if (options.level() > read_.options.level()) read_.options = options;
   return true;
@@ -456,6 +473,24 @@ std::string Importer::TargetProblem(const transfer::Record& record) {
   return absl::StrCat("the time to live is ", TimeText(record.ttl_ms),
                       "; the limit in namespace ", Escape(ttls.name), " is ",
                       TimeText(ttls.max_ms));
+}
+
+std::string Importer::SequenceProblem(const transfer::Record& record) {
+  const auto expected = std::exchange(expected_, std::nullopt);
+  if (record.offset > 0 &&
+      expected != std::tuple(record.key, record.type, record.offset)) {
+    return "the preceding elements of this collection are missing";
+  }
+  if (expected && record.offset == 0) {
+    ShowNote(absl::StrCat("the collection ",
+                          transfer::Excerpt(std::get<0>(*expected)),
+                          " ends early; it may have been deleted meanwhile"));
+  }
+  if (record.more) {
+    expected_.emplace(record.key, record.type,
+                      record.offset + record.elements.size());
+  }
+  return "";
 }
 
 absl::Status Importer::SkipBad(const transfer::Record& record,

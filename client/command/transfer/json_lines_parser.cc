@@ -1,6 +1,7 @@
 // JSON lines: one object a line, with `key` and `value`. Each of the two is a
 // string or {"base64": "..."}. A key that expires also has `ttl_ms`, and
-// one that holds a hash has `hash`.
+// one that holds a hash has `hash`. A collection has `type` and `elements`
+// instead of `value` (docs/guides/export.md).
 #include <bitset>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -14,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/command/transfer/parser.h"
 #include "kv/base/types.h"
+#include "kv/collection/members.h"
 #include "kv/request/hash_value.h"
 
 namespace kv739::command::transfer {
@@ -33,12 +35,20 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     return (depth_ == 1 && field_ == kTimeToLive) || Number();
   }
   bool boolean(bool value) override {
-    if (field_ != kHash) return Unexpected();
-    if (value) record_->type = kv::ValueType::kHash;
+    if (!IsFlag() || depth_ != 1) return Unexpected();
+    if (field_ == kHash) {
+      if (value) record_->type = kv::ValueType::kHash;
+    } else {
+      (field_ == kMore ? record_->more : record_->long_key) = value;
+    }
     return true;
   }
   bool number_integer(number_integer_t /*value*/) override { return Number(); }
   bool number_unsigned(number_unsigned_t value) override {
+    if (field_ == kOffset) {
+      record_->offset = value;
+      return true;
+    }
     return field_ == kTimeToLive ? TimeToLive(value) : Number();
   }
   bool number_float(number_float_t /*value*/,
@@ -46,13 +56,32 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     return Number();
   }
   bool binary(binary_t& /*value*/) override { return Unexpected(); }
-  bool start_array(size_t /*size*/) override { return Unexpected(); }
-  bool end_array() override { return Unexpected(); }
+  bool start_array(size_t /*size*/) override {
+    if (field_ != kElements || depth_ != 1 || ++arrays_ > 2) {
+      return Unexpected();
+    }
+    if (arrays_ == 2) record_->elements.emplace_back();
+    return true;
+  }
+  bool end_array() override {
+    --arrays_;
+    return true;
+  }
 
   bool string(string_t& text) override {
     if (uint64_t ms = 0; field_ == kTimeToLive && absl::SimpleAtoi(text, &ms)) {
       return TimeToLive(ms);
     }
+    if (field_ == kType) {
+      const std::optional<kv::ValueType> type = kv::CollectionTypeNamed(text);
+      if (type) record_->type = *type;
+      return type.has_value() || Unexpected();
+    }
+    if (field_ == kLastId) {
+      record_->last_id = text;
+      return kv::StreamId::Parse(text).has_value() || Unexpected();
+    }
+    if (arrays_ == 2) record_->elements.back().emplace_back();
     std::string* bytes = Bytes();
     if (bytes == nullptr) return Number();
     if (depth_ == 1) {
@@ -65,7 +94,9 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
 
   bool start_object(size_t /*size*/) override {
-    if (depth_ > 1 || (depth_ == 1 && Bytes() == nullptr)) return Unexpected();
+    if (depth_ > 1 || (depth_ == 1 && arrays_ != 2 && Bytes() == nullptr)) {
+      return Unexpected();
+    }
     ++depth_;
     decoded_ = false;
     return true;
@@ -73,8 +104,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
 
   bool key(string_t& name) override {
     if (depth_ == 2) return (name == "base64" && !decoded_) || Unexpected();
-    for (const Field field :
-         {kKey, kValue, kVersion, kVersionString, kTimeToLive, kHash}) {
+    for (int number = 0; number < kFieldCount; ++number) {
+      const auto field = static_cast<Field>(number);
       if (name != kNames[field]) continue;
       if (seen_[field]) {
         return Reject(absl::StrCat("the field '", name, "' appears twice"));
@@ -98,6 +129,15 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   bool end_object() override {
     if (depth_ == 2 && !decoded_) return Unexpected();
     if (--depth_ > 0) return true;
+    if (seen_[kType] || seen_[kElements] || seen_[kOffset] || seen_[kMore] ||
+        seen_[kLastId]) {
+      return (seen_[kKey] && seen_[kType] && seen_[kElements] &&
+              !seen_[kValue] && !seen_[kHash] &&
+              (!seen_[kLastId] || record_->type == kv::ValueType::kStream)) ||
+             Reject(
+                 "a collection has 'key', 'type' and 'elements', and no "
+                 "'value' or 'hash'; only a stream has 'last_id'");
+    }
     if (seen_[kKey] && seen_[kValue]) {
       return !record_->is_hash() || kv::IsEncodedHash(record_->value) ||
              Reject("'hash' is true, but the value is not an encoded hash");
@@ -123,20 +163,31 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     kVersionString,
     kTimeToLive,
     kHash,
+    kLongKey,
+    kType,
+    kElements,
+    kOffset,
+    kMore,
+    kLastId,
     kFieldCount
   };
   static constexpr absl::string_view kNames[] = {
-      "key", "value", "version", "version_string", "ttl_ms", "hash"};
+      "key",      "value", "version",  "version_string", "ttl_ms", "hash",
+      "long_key", "type",  "elements", "offset",         "more",   "last_id"};
 
   // Where the current field goes, if it is the key or the value.
   std::string* Bytes() const {
     if (depth_ == 0) return nullptr;
+    if (arrays_ == 2) return &record_->elements.back().back();
     if (field_ == kKey) return &record_->key;
     return field_ == kValue ? &record_->value : nullptr;
   }
   // The version is ignored: the cluster gives each write a new one.
   bool IsVersion() const {
     return field_ == kVersion || field_ == kVersionString;
+  }
+  bool IsFlag() const {
+    return field_ == kHash || field_ == kLongKey || field_ == kMore;
   }
   bool Number() { return (depth_ == 1 && IsVersion()) || Unexpected(); }
   bool TimeToLive(uint64_t ms) {
@@ -145,7 +196,18 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
   bool Unexpected() {
     if (depth_ == 0) return Reject(kOneObjectPerLine);
-    if (field_ == kHash) return Reject("'hash' must be true or false");
+    if (IsFlag()) {
+      return Reject(
+          absl::StrCat("'", kNames[field_], "' must be true or false"));
+    }
+    if (field_ == kType) {
+      return Reject("'type' must be hash, list, set, zset or stream");
+    }
+    if (field_ == kElements) {
+      return Reject("'elements' must be an array of arrays of strings");
+    }
+    if (field_ == kOffset) return Reject("'offset' must be a whole number");
+    if (field_ == kLastId) return Reject("'last_id' must be a stream's id");
     if (field_ == kTimeToLive) {
       return Reject(absl::StrCat("'ttl_ms' must be a whole number from 1 to ",
                                  kv::kMaxTtl, " (10 years), or null"));
@@ -160,7 +222,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
 
   Record* const record_;
-  int depth_ = 0;
+  int depth_ = 0;   // of objects
+  int arrays_ = 0;  // depth in `elements`
   Field field_ = kKey;
   std::bitset<kFieldCount> seen_;
   bool decoded_ = false;  // the inner object has had its string

@@ -59,8 +59,8 @@ std::vector<std::string> Omissions::Describe() const {
                             "use --lease-ttl TIME to import such keys"));
   }
   for (const auto& [type, keys] : other_types) {
-    lines.push_back(LeftOut(keys, "of type " + type,
-                            "only strings and hashes are imported"));
+    lines.push_back(
+        LeftOut(keys, "of type " + type, "kv739 does not have this type"));
   }
   if (vanished > 0) {
     lines.push_back(absl::StrCat("left out ", Count(vanished, "key"),

@@ -10,11 +10,20 @@ std::string Record::Place() const {
   return line > 0 ? absl::StrCat("line ", line) : "key " + Excerpt(key);
 }
 
-std::string SizeProblem(size_t key_size, size_t value_size) {
+std::string SizeProblem(const Record& record, size_t value_size) {
+  const size_t key_size = record.key.size();
+  const size_t limit = record.long_key ? kv::kMaxLongKeyBytes : KV739_MAX_KEY;
   if (key_size == 0) return "the key is empty";
-  if (key_size > KV739_MAX_KEY) {
+  if (key_size > limit) {
     return absl::StrCat("the key has ", key_size, " bytes; the limit is ",
-                        KV739_MAX_KEY);
+                        limit);
+  }
+  if (!kv::IsOfKinds(record.key, kv::KeyKinds::kLong)) {
+    return "the key is reserved for pages";
+  }
+  for (const kv::Element& element : record.elements) {
+    std::string problem = kv::ElementProblem(record.type, element);
+    if (!problem.empty()) return problem;
   }
   if (value_size > KV739_MAX_VALUE) {
     return absl::StrCat("the value has ", value_size, " bytes; the limit is ",

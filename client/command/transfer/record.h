@@ -5,9 +5,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "kv/base/item.h"
+#include "kv/collection/elements.h"
 
 namespace kv739::command::transfer {
 
@@ -25,14 +27,20 @@ struct Record : kv::Item {
   std::string problem;  // why it cannot be imported
   Omission omission = Omission::kNone;
   std::string other_type;  // with kOtherType
+  bool long_key = false;   // the key may have more than 256 bytes
+  // A collection has these instead of a value, in one record or several.
+  std::vector<kv::Element> elements;
+  uint64_t offset = 0;  // elements in the earlier records
+  bool more = false;
+  std::string last_id;  // of a stream
 
   bool bad() const { return !problem.empty(); }
   // For messages: "line 3", or "key 'a'" if the input has no lines.
   std::string Place() const;
 };
 
-// Why a key and a value of these sizes cannot be stored; empty if they can.
-std::string SizeProblem(size_t key_size, size_t value_size);
+// Why it cannot be stored with a value of this size; empty if it can.
+std::string SizeProblem(const Record& record, size_t value_size);
 
 // In quotes, escaped and shortened, for messages.
 std::string Excerpt(absl::string_view bytes);

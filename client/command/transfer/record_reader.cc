@@ -76,7 +76,7 @@ bool RecordReader::Next(Record* record) {
     return false;
   }
   if (!record->bad()) {
-    record->problem = SizeProblem(record->key.size(), record->value.size());
+    record->problem = SizeProblem(*record, record->value.size());
   }
   return true;
 }

@@ -172,6 +172,8 @@ void EncodeEntries(kv::ScanPage* page, Response* out) {
     v1::ScanResponse::Entry* to = out->add_entries();
     to->set_key(std::move(entry.key));
     EncodeItem(&entry, to);
+    if (kv::IsCollection(entry.type))
+      to->set_collection(kv::NameOf(entry.type));
   }
   out->set_more(page->more);
 }

@@ -53,7 +53,8 @@ Json SchemaOf(const Parameter& parameter) {
     case kSigned:
       return {{"type", "integer"}, {"format", "int64"}};
     case kValueType:
-      return {{"type", "string"}, {"enum", Json::array({"hash"})}};
+      return {{"type", "string"},
+              {"enum", Json::array({"hash", "collection"})}};
   }
   return {{"type", "string"}};
 }

@@ -175,7 +175,7 @@ Conditions ConditionsOf(const http::Request& request) {
 std::string ETag(uint64_t version) { return absl::StrCat("\"", version, "\""); }
 
 std::optional<std::string> KeyFromHex(absl::string_view digits) {
-  if (digits.size() > 2 * kv::kMaxKeyBytes) return std::nullopt;
+  if (digits.size() > size_t{2} * kv::kMaxLongKeyBytes) return std::nullopt;
   return DecodeHex(digits);
 }
 

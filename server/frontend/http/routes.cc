@@ -15,6 +15,7 @@
 #include "server/frontend/http/keys/actions.h"
 #include "server/frontend/http/keys/batch.h"
 #include "server/frontend/http/keys/batch_run.h"
+#include "server/frontend/http/keys/elements.h"
 #include "server/frontend/http/keys/folders.h"
 #include "server/frontend/http/keys/keys.h"
 #include "server/frontend/http/keys/range.h"
@@ -183,7 +184,9 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
                         "For comparisons in transactions; not a date; only if "
                         "the key expires"},
                        kAtLeastHeader,
-                       {"KV739-Type", "Only if the value is an encoded hash",
+                       {"KV739-Type",
+                        "Only if the value is an encoded hash, or the root of "
+                        "a collection (see /v1/elements)",
                         Type::kValueType}}},
                      {304,
                       "The key's version matches If-None-Match",
@@ -325,10 +328,25 @@ std::vector<Route> ListingRoutes(Services* s) {
              "Maximum number of folders and keys together, 1 to 1000; default "
              "100",
              Type::kCount, kLargestPage},
+            {"long_keys", "Also list Redis keys of more than 256 bytes",
+             Type::kFlag},
             kCursor},
        .responses = {{200,
                       "One page of folders and keys; names include the prefix",
                       "FolderPage"}}},
+      {.method = "GET",
+       .path = "/v1/elements/{key}",
+       .handler = WithClient(s, GetElements),
+       .summary = "Read a page of a list, set, hash, sorted set or stream",
+       .description =
+           "The key may have up to 4,096 bytes. A string is one element.",
+       .parameters = {kKeyInPath,
+                      {"offset", "The first element, from 0", Type::kUnsigned},
+                      {"limit",
+                       "Maximum number of elements, 1 to 1000; default 100",
+                       Type::kCount, kLargestPage}},
+       .responses = {{200, "Up to about 1 MB of elements", "Elements"},
+                     {404, kKeyIsMissing}}},
   };
 }
 

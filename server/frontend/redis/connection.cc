@@ -1,8 +1,11 @@
 #include "server/frontend/redis/connection.h"
 
+#include <linux/sockios.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <optional>
@@ -218,6 +221,7 @@ void Connection::Advance() {
   if (state_ != State::kOpen || session_ == nullptr) return;
   Parse();
   session_->Advance();
+  if (input_ended_) session_->EndInput();
   full_ = IsFull();
   if (session_->client().closing) Refuse("");
   CountRequestBytes();
@@ -238,10 +242,40 @@ bool Connection::LacksRequestMemory() const {
 // ---- sending ----
 
 void Connection::Add(std::string reply) {
+  added_bytes_ += reply.size();
   if (gone_) return;
   shared_->reply_bytes += reply.size();
   output_.Append(std::move(reply));
   shared_->ReportReplies();
+}
+
+void Connection::Push(std::string message) {
+  const ConnectionOptions& options = shared_->options;
+  const size_t unread = output_.size() + message.size();
+  if (unread > options.unread_message_bytes ||
+      (unread > kAllowanceBytes &&
+       shared_->reply_bytes > 2 * options.reply_memory)) {
+    Abort("it does not read its messages in time");
+  }
+  if (!abort_reason_.empty()) return;
+  Add(std::move(message));
+  Wake();
+}
+
+void Connection::Abort(absl::string_view why) {
+  abort_reason_ = std::string(why);
+  Wake();
+}
+
+// With TLS the kernel has more bytes than were written, so this is too low.
+uint64_t Connection::AcknowledgedBytes() {
+  int queued = 0;
+  if (stream_.fd() >= 0 && ioctl(stream_.fd(), SIOCOUTQ, &queued) == 0) {
+    acknowledged_bytes_ =
+        std::max(acknowledged_bytes_,
+                 written_bytes_ - std::min<uint64_t>(written_bytes_, queued));
+  }
+  return acknowledged_bytes_;
 }
 
 void Connection::Shared::ReportReplies() const {
@@ -262,6 +296,7 @@ bool Connection::IsFull() const {
 void Connection::Send() {
   scheduled_ = false;
   if (state_ != State::kOpen) return;
+  if (!abort_reason_.empty()) return Drop(abort_reason_);
   const bool finished =
       input_ended_ && input_.empty() &&
       (session_ == nullptr || session_->idle() || session_->client().closing);
@@ -299,6 +334,7 @@ void Connection::Write() {
   }
   output_.RemoveFront(static_cast<size_t>(size));
   output_.Shrink();
+  written_bytes_ += static_cast<size_t>(size);
   shared_->reply_bytes -= static_cast<size_t>(size);
   progress_at_ = Now();
 }
@@ -372,6 +408,7 @@ void Connection::Refuse(std::string error) {
 }
 
 void Connection::Leave() {
+  AcknowledgedBytes();  // the kernel counts the end as a byte
   stream_.EndWrites();
   if (hung_up_) return Close();
   state_ = State::kLeaving;
@@ -385,8 +422,8 @@ void Connection::Close() {
   if (std::exchange(state_, State::kClosed) == State::kClosed) return;
   const std::shared_ptr<Connection> self = shared_from_this();
   if (!gone_) shared_->poller->Unwatch(watch_, stream_.fd());
-  stream_.Close();
   if (session_ != nullptr) std::exchange(session_, nullptr)->Detach();
+  stream_.Close();
   CountRequestBytes();
   shared_->reply_bytes -= output_.size();
   output_.Clear();

@@ -33,6 +33,7 @@ struct ConnectionOptions {
   size_t pending_bytes = 8 << 20;
   size_t unread_bytes = 64 << 20;  // of replies; further commands wait
   size_t read_ahead_bytes = 64 << 20;
+  size_t unread_message_bytes = 32 << 20;  // a subscriber is then closed
   // Of all connections. Above these, those that hold more than a little wait.
   size_t request_memory = 256 << 20;
   size_t reply_memory = 256 << 20;
@@ -99,6 +100,10 @@ class Connection final : public server::Poller::Watcher,
   void Add(std::string reply) override;
   bool IsFull() const override;
   void OnProgress() override { Wake(); }
+  void Push(std::string message) override;
+  void Abort(absl::string_view why) override;
+  uint64_t added_bytes() const override { return added_bytes_; }
+  uint64_t AcknowledgedBytes() override;
 
  private:
   enum class State : uint8_t {
@@ -154,6 +159,10 @@ class Connection final : public server::Poller::Watcher,
   std::string last_error_;
   std::shared_ptr<Session> session_;  // null until it is open, and if refused
   ByteQueue output_;
+  uint64_t added_bytes_ = 0;
+  uint64_t written_bytes_ = 0;
+  uint64_t acknowledged_bytes_ = 0;
+  std::string abort_reason_;
   bool full_ = false;  // the session may have stopped because of IsFull()
 };
 

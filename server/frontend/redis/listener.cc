@@ -13,11 +13,14 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/random/random.h"
 #include "server/base/notification.h"
 #include "server/frontend/redis/commands/scan_positions.h"
 #include "server/frontend/redis/commands/script_store.h"
 #include "server/frontend/redis/dispatcher_backend.h"
 #include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/messages/broker.h"
+#include "server/frontend/redis/queues/hand_overs.h"
 #include "server/log/logging.h"
 #include "server/os/open_files.h"
 #include "server/peer/tcp_options.h"
@@ -40,6 +43,14 @@ void SetClientOptions(int fd) {
       (server::kMaxUntaken - server::kAskAfter) / server::kAskAgainAfter);
   setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &never, sizeof never);
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+}
+
+EngineOptions CompleteEngineOptions(EngineOptions options, Broker* broker) {
+  options.server_id = absl::Uniform<uint64_t>(absl::BitGen()) << 8;
+  options.count_receivers = [broker](absl::string_view channel) {
+    return broker->subscriptions().CountReceivers(channel);
+  };
+  return options;
 }
 
 class AcceptWatcher final : public server::Poller::Watcher {
@@ -83,7 +94,11 @@ class PollingListener final : public Listener, public Connection::Owner {
   Services services_;
   DispatcherBackend backend_;
   std::unique_ptr<ScriptPool> pool_;
+  EngineOptions engine_;
+  Broker broker_;
   Executor executor_;
+  BlockedClients blocked_{&backend_};
+  HandOvers hand_overs_{&backend_, &executor_};
   ScriptStore scripts_;
   ScanPositions scan_positions_;
   std::array<char, 64 << 10> buffer_{};
@@ -106,7 +121,9 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
       stop_time_(options.stop_time),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
-      executor_(&backend_, pool_.get(), options.engine),
+      engine_(CompleteEngineOptions(options.engine, &broker_)),
+      broker_(&backend_, engine_),
+      executor_(&backend_, pool_.get(), engine_),
       scripts_(&backend_, pool_.get(), options.engine),
       shared_{options.connection, this, poller_.get(), &services_,
               absl::MakeSpan(buffer_)},
@@ -115,7 +132,11 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   services_.executor = &executor_;
   services_.scripts = &scripts_;
   services_.scan_positions = &scan_positions_;
-  services_.options = options.engine;
+  services_.blocked = &blocked_;
+  services_.hand_overs = &hand_overs_;
+  services_.broker = &broker_;
+  services_.options = engine_;
+  services_.random = absl::Uniform<uint64_t>(absl::BitGen());
   services_.allow_flush = options.allow_flush;
   services_.port = options.port;
   services_.max_connections = options.max_connections;
@@ -141,7 +162,6 @@ void PollingListener::BeginStop() {
   stopping_ = true;
   StopListening();
   sockets_.clear();
-  if (connections_.empty()) return drained_.Notify();
   for (const auto& connection : AllConnections()) connection->EndInput();
 }
 
@@ -219,7 +239,6 @@ void PollingListener::Refuse(const Socket& socket) {
 void PollingListener::OnClosed(uint64_t id) {
   connections_.erase(id);
   counts_->connections = connections_.size();
-  if (stopping_ && connections_.empty()) drained_.Notify();
 }
 
 void PollingListener::EndTurn() {
@@ -231,6 +250,8 @@ void PollingListener::EndTurn() {
   if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);
   shared_.ReportReplies();
   if (!shared_.replies_full()) WakeAll(&shared_.await_reply_memory);
+  if (stopping_ && connections_.empty() && hand_overs_.idle())
+    drained_.Notify();
   // They continue in the next turn, after the other sockets.
   if (!scheduled_.empty()) poller_->Post([] {});
 }

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "absl/hash/hash.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
@@ -10,6 +9,8 @@
 #include "server/frontend/redis/commands/permissions.h"
 #include "server/frontend/redis/commands/sha1.h"
 #include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/engine/key_context.h"
+#include "server/frontend/redis/queues/hand_overs.h"
 
 namespace kv739::redis {
 
@@ -25,7 +26,12 @@ Session::Session(Services* services, ClientState client, Output* output)
 Session::~Session() { Detach(); }
 
 void Session::Detach() {
-  if (std::exchange(output_, nullptr) == nullptr) return;
+  if (output_ == nullptr) return;
+  services_->hand_overs->OnClosed(client_.id);
+  EndInput();
+  Unsubscribe({}, /*from_patterns=*/false, nullptr);
+  Unsubscribe({}, /*from_patterns=*/true, nullptr);
+  output_ = nullptr;
   services_->clients.erase(client_.id);
   queue_.clear();
   jobs_.clear();
@@ -47,7 +53,8 @@ void Session::Advance() {
   client_.active_at = services_->backend->MonotonicTime();
   Authenticate();
   while (!queue_.empty() && !waiting_ && !IsFull() && !database_before_exec_ &&
-         jobs_.size() < kMaxBatchJobs && Prepare(queue_.front())) {
+         !blocking_ && jobs_.size() < kMaxBatchJobs &&
+         Prepare(queue_.front())) {
     Pending next = std::move(queue_.front());
     queue_.pop_front();
     queued_bytes_ -= next.bytes;
@@ -84,7 +91,8 @@ bool Session::Prepare(Pending& next) {
   }
   // All others run alone, so that they see the effects of the earlier ones.
   const bool joins_batch =
-      command->on_keys != nullptr ||
+      (command->on_keys != nullptr &&
+       (multi_.active || !command->Has(Command::kBlocks))) ||
       (command->Has(Command::kTransaction) && !command->Has(Command::kRead));
   return joins_batch || jobs_.empty();
 }
@@ -133,6 +141,8 @@ std::string Session::Check(const Pending& next) const {
         absl::IsUnauthenticated(sender.known) ? "NOAUTH " : "NOPERM ",
         sender.known.message());
   }
+  if (std::string error = CheckWhileSubscribed(*command); !error.empty())
+    return error;
   if (multi_.active &&
       (command->Has(Command::kNotInMulti) || command->in_cluster != nullptr)) {
     return absl::StrCat("ERR Command not allowed inside a transaction: send '",
@@ -160,16 +170,26 @@ void Session::Run(Pending next, bool doomed) {
     return Queue(std::move(next));
   }
   if (command->local != nullptr) {
-    if (absl::string_view(command->name) == "reset") multi_ = {};
+    if (absl::string_view(command->name) == "reset") {
+      multi_ = {};
+      Unsubscribe({}, /*from_patterns=*/false, nullptr);
+      Unsubscribe({}, /*from_patterns=*/true, nullptr);
+    }
     Answer(RunLocally(*command, next.arguments));
     if (client_.closing) {
       queue_.clear();
       queued_bytes_ = doomed_ = 0;
     }
+  } else if (command->Has(Command::kSubscription) ||
+             (client_.subscriptions() > 0 &&
+              client_.protocol == Protocol::kResp2)) {
+    RunSubscription(std::move(next));
   } else if (next.script && !next.script->ok()) {
     Answer(EncodeError(next.script->status().message()));
   } else if (doomed && (command->flags != 0 || command->on_keys == nullptr)) {
     Answer(EncodeError(kEarlierCommandFailed));
+  } else if (command->Has(Command::kBlocks)) {
+    StartBlocking(std::move(next));
   } else if (command->on_keys != nullptr) {
     RunOnKeys(std::move(next));
   } else {
@@ -189,10 +209,10 @@ void Session::Reject(const Command* command, const std::string& error) {
   Answer(EncodeError(error));
 }
 
-Call Session::CallOf(Pending next) const {
-  Call call{next.command->on_keys, std::move(next.arguments), client_.database,
-            next.command->Has(Command::kWrite)};
-  call.needs_values = !next.command->Has(Command::kIgnoresValues);
+Call Session::CallOf(Pending next) {
+  Call call =
+      next.command->CallWith(std::move(next.arguments), client_.database,
+                             NextRandom(&services_->random));
   if (!next.script) return call;
   if (next.script->ok()) {
     call.script = **std::move(next.script);
@@ -200,19 +220,17 @@ Call Session::CallOf(Pending next) const {
     call.handler = nullptr;
     call.reply = EncodeError(next.script->status().message());
   }
-  if (call.script != nullptr) {
-    call.seed = absl::HashOf(client_.id, services_->total_commands,
-                             services_->backend->WallTime());
-  }
   return call;
 }
 
 void Session::RunOnKeys(Pending next) {
   started_bytes_ += next.bytes;
   const bool splits = next.command->Has(Command::kSplittable) &&
-                      next.arguments.size() - 1 > kv::kMaxTransactionSteps;
+                      next.arguments.size() - 1 > kv::kMaxTransactionSteps &&
+                      next.arguments.size() - 1 > services_->options.max_keys();
   Job job;
   job.calls.push_back(CallOf(std::move(next)));
+  job.calls[0].removed = 0;
   if (!splits) return AddJob(std::move(job));
   job.kind = Job::Kind::kPart;
   for (Arguments& part : SplitKeys(std::exchange(job.calls[0].arguments, {}))) {
@@ -268,6 +286,11 @@ void Session::AddJob(Job job) {
 
 void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
   --submitted_;
+  if (blocking_) {
+    std::optional<std::string> last = OnAttempt(std::move(reply), gave_up);
+    if (!last) return;
+    reply = *std::move(last);
+  }
   if (output_ == nullptr) return;
   if (gave_up && !KV739_PLANTED(A3_redis_pipeline_passes_a_failure)) {
     doomed_ = queue_.size();
@@ -285,12 +308,25 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
     parts_.Add(reply, job.calls[0].may_write, limit);
     if (job.kind == Job::Kind::kPart) return;
     reply = parts_.Take(limit);
+  } else if (reply[0] == '-' && job.kind == Job::Kind::kExec) {
+    reply = FailedExec(job.calls.size(), std::move(reply));
+  } else if (reply[0] == '-' && !job.calls.empty() &&
+             job.calls[0].removed > 0) {
+    reply = absl::StrCat("-UNKNOWN the removal stopped after ",
+                         *job.calls[0].removed, " elements: ", reply.substr(1));
   }
   output_->Add(std::move(reply));
 }
 
 void Session::OnUnknownCommand(absl::string_view name) {
   services_->count_unknown(name);
+}
+
+void Session::ListKeys(Arguments arguments,
+                       absl::AnyInvocable<void(std::string)> done) {
+  const Command* const command = FindCommand(arguments[0]);
+  command->in_cluster(
+      {std::move(arguments), &client_, services_, std::move(done)});
 }
 
 bool Session::IsFull() const { return output_ == nullptr || output_->IsFull(); }

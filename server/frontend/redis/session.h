@@ -7,6 +7,7 @@
 #define KV739_SERVER_FRONTEND_REDIS_SESSION_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <memory>
 #include <optional>
@@ -18,12 +19,15 @@
 #include "server/frontend/redis/commands/script_store.h"
 #include "server/frontend/redis/commands/services.h"
 #include "server/frontend/redis/engine/job.h"
+#include "server/frontend/redis/messages/subscriptions.h"
 #include "server/frontend/redis/multi_state.h"
 #include "server/frontend/redis/protocol/arguments.h"
+#include "server/frontend/redis/queues/blocked_clients.h"
 
 namespace kv739::redis {
 
 class Session final : public JobOwner,
+                      private Subscriber,
                       public std::enable_shared_from_this<Session> {
  public:
   class Output {
@@ -36,6 +40,13 @@ class Session final : public JobOwner,
     // Replies that waited for the cluster were added: send them, and read more.
     // Never called inside a method of the session.
     virtual void OnProgress() = 0;
+    // A message for a subscriber. If it has too much unread, as Abort().
+    virtual void Push(std::string message) { Add(std::move(message)); }
+    // Closes the connection, but not within this call.
+    virtual void Abort(absl::string_view why) = 0;
+    // The bytes that were added so far, and those that the client's host has.
+    virtual uint64_t added_bytes() const = 0;
+    virtual uint64_t AcknowledgedBytes() = 0;
   };
 
   // The caller sets the local address and the initial identity of `client`.
@@ -47,6 +58,8 @@ class Session final : public JobOwner,
   void Add(ParsedCommand command);
   // Starts the queued commands, and adds the replies that need no waiting.
   void Advance();
+  // No further commands will come, so one that blocks ends the connection.
+  void EndInput();
   // The connection has ended. Queued commands are dropped, and the output is
   // not used again.
   void Detach();
@@ -70,8 +83,22 @@ class Session final : public JobOwner,
     std::optional<ScriptStore::Found> script;
   };
 
+  // The blocking command that is running.
+  struct Blocking {
+    Call call;
+    BlockedClients::Ticket ticket = 0;
+    absl::Duration started_at;
+    std::shared_ptr<Attempt> attempt;  // null while it waits
+    // From the last attempt that has found nothing.
+    std::vector<Attempt::Key> keys;
+    absl::Duration deadline;
+    std::string timeout_reply;
+  };
+
   void OnReply(const Job& job, std::string reply, bool gave_up) override;
   void OnUnknownCommand(absl::string_view name) override;
+  void ListKeys(Arguments arguments,
+                absl::AnyInvocable<void(std::string)> done) override;
   bool IsFull() const override;
   void TakeBack(Job job) override;
   void OnProgress() override;
@@ -84,7 +111,7 @@ class Session final : public JobOwner,
   std::string Check(const Pending& next) const;
   void Run(Pending next, bool doomed);
   void Reject(const Command* command, const std::string& error);
-  Call CallOf(Pending next) const;
+  Call CallOf(Pending next);
   void RunOnKeys(Pending next);
   std::string RunLocally(const Command& command, const Arguments& arguments);
   void RunInCluster(Pending next);
@@ -99,6 +126,25 @@ class Session final : public JobOwner,
   void Exec(bool doomed);
   void Watch(const Arguments& arguments);
   void FailWatch(absl::string_view error);
+  std::string FailedExec(size_t commands, std::string error) const;
+
+  // In session_blocking.cc.
+  void StartBlocking(Pending next);
+  void AddAttempt(std::vector<std::string> passed, bool is_first);
+  // None if the command has to wait.
+  std::optional<std::string> OnAttempt(std::string reply, bool gave_up);
+  void OnWake(bool timed_out);
+  void EndBlocking();
+
+  // In session_messages.cc.
+  std::string CheckWhileSubscribed(const Command& command) const;
+  void RunSubscription(Pending next);
+  std::string Subscribe(const Arguments& names, bool to_patterns);
+  void Unsubscribe(Arguments names, bool from_patterns, Reply* reply);
+  void OnMessage(const std::string* pattern, absl::string_view channel,
+                 absl::string_view payload) override;
+  void OnGap() override;
+  void CheckCredentials() override;
 
   Services* const services_;
   ClientState client_;
@@ -113,6 +159,8 @@ class Session final : public JobOwner,
   size_t started_bytes_ = 0;  // of these two
   bool waiting_ = false;      // for a request outside the executor
   bool advancing_ = false;
+  bool input_ended_ = false;
+  std::optional<Blocking> blocking_;
 
   MultiState multi_;
   // Set while an EXEC with a SELECT runs: the database if it does not commit.

@@ -60,7 +60,9 @@ void Session::Queue(Pending next) {
 
 void Session::Exec(bool doomed) {
   MultiState multi = std::exchange(multi_, {});
-  if (doomed) return Answer(EncodeError(kEarlierCommandFailed));
+  if (doomed)
+    return Answer(
+        FailedExec(multi.queued.size(), EncodeError(kEarlierCommandFailed)));
   if (multi.rejected || multi.watch_failed) {
     return Answer(EncodeError(
         "EXECABORT Transaction discarded because of previous errors."));
@@ -85,6 +87,15 @@ void Session::Exec(bool doomed) {
   AddJob(std::move(job));
 }
 
+// phpredis waits for as many replies as it has queued commands.
+std::string Session::FailedExec(size_t commands, std::string error) const {
+  if (!services_->options.exec_error_array || commands == 0) return error;
+  Reply reply(client_.protocol);
+  reply.Array(commands);
+  for (size_t n = 0; n < commands; ++n) reply.Encoded(error);
+  return reply.Take();
+}
+
 void Session::FailWatch(absl::string_view error) {
   multi_.watch_failed = true;
   Answer(EncodeError(error));
@@ -104,9 +115,10 @@ void Session::Watch(const Arguments& arguments) {
   if (keys.empty()) return AnswerStatus("OK");
   waiting_ = true;
   Backend* const backend = services_->backend;
-  FetchKeys(backend, client_.identity, {keys.begin(), keys.end()},
-            backend->MonotonicTime() + services_->options.timeout,
-            /*may_hold=*/nullptr,
+  FetchKeys(backend,
+            {client_.identity,
+             {keys.begin(), keys.end()},
+             backend->MonotonicTime() + services_->options.timeout},
             [this, self = shared_from_this()](const FetchedKeys& fetched) {
               Reply reply(client_.protocol);
               if (fetched.failure.ok()) {

@@ -87,6 +87,8 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.engine.read_memory =
       std::max<uint64_t>(parts.memory.bytes / 16, 16 << 20);
   options.engine.map = parts.map;
+  options.engine.holds_popped = settings.redis_hold_popped;
+  options.engine.exec_error_array = settings.redis_exec_error_array;
   options.scripts.time = absl::Milliseconds(settings.redis_script_timeout_ms);
   options.scripts.memory_bytes = settings.redis_script_memory_bytes;
   options.scripts.enabled = settings.redis_scripts;

@@ -42,7 +42,7 @@ class FeedTask final : public ReplicaTask {
     request->filter = {operation.key, feed.exact,
                        kv::OnlySlotOf(context_.map()->slot_function,
                                       operation.key, feed.exact),
-                       feed.arrival};
+                       feed.arrival, operation.key_kinds()};
     if (feed.for_backup) request->filter.slot.reset();
     request->searched = feed.after;
     last_request_nanos_ = context_.turn().now_nanos;

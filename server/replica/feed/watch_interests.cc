@@ -24,10 +24,11 @@ void WatchInterests::OnEvent(kv::Version serial, const kv::FeedEvent& event) {
     const auto found = index.find(name);
     if (found != index.end()) found->second.Add(serial);
   };
-  if (!by_key_.empty()) note(by_key_, event.key);
+  const absl::string_view key = kv::OwnerOfKey(event.key);
+  if (!by_key_.empty()) note(by_key_, key);
   for (const auto& [length, count] : prefix_lengths_) {
-    if (length > event.key.size()) break;
-    note(by_prefix_, event.key.substr(0, length));
+    if (length > key.size()) break;
+    note(by_prefix_, key.substr(0, length));
   }
 }
 

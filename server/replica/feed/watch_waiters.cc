@@ -50,11 +50,12 @@ void WatchWaiters::OnEvent(kv::Version serial, const kv::FeedEvent& event,
     }
     return;
   }
-  if (!by_key_.empty()) WakeAll(&by_key_, event.key, serial - 1, woken);
+  const absl::string_view key = kv::OwnerOfKey(event.key);
+  if (!by_key_.empty()) WakeAll(&by_key_, key, serial - 1, woken);
   for (auto next = prefix_lengths_.begin();
-       next != prefix_lengths_.end() && next->first <= event.key.size();) {
+       next != prefix_lengths_.end() && next->first <= key.size();) {
     const size_t length = (next++)->first;
-    WakeAll(&by_prefix_, event.key.substr(0, length), serial - 1, woken);
+    WakeAll(&by_prefix_, key.substr(0, length), serial - 1, woken);
   }
 }
 

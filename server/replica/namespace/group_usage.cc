@@ -143,9 +143,11 @@ std::optional<kv::Result> GroupUsage::Check(const Operation& write,
                                             bool others_current) {
   if (!any_quota_) return std::nullopt;
   const auto account_of = [&](const kv::Step* step) -> UsageAccount* {
-    if (step == nullptr || !step->row().needs_disk_space || write.restore != 0)
+    if (step == nullptr || !step->row().needs_disk_space ||
+        write.restore != 0 || write.only_removes())
       return nullptr;
-    UsageAccount* const account = kv::FindByPrefix(accounts_, step->key);
+    UsageAccount* const account =
+        kv::FindByPrefix(accounts_, kv::OwnerOfKey(step->key));
     return account != nullptr && account->HasQuota() ? account : nullptr;
   };
   bool any = false;
@@ -163,7 +165,9 @@ std::optional<kv::Result> GroupUsage::Check(const Operation& write,
   if (!any) return std::nullopt;
   kv::ForEachKey(write, [&](absl::string_view, Role, const kv::Step* step) {
     if (UsageAccount* account = account_of(step)) {
-      account->Admit(writes_, {1, step->key.size() + step->value.size()});
+      account->Admit(writes_,
+                     {kv::IsPageKey(step->key) ? 0u : 1u,
+                      kv::OwnerOfKey(step->key).size() + step->value.size()});
     }
   });
   return std::nullopt;

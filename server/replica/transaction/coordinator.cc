@@ -52,7 +52,8 @@ struct TransactionCoordinator::Run {
   size_t bytes = 0;
   uint64_t since_nanos = 0;
   uint64_t deadline_nanos = 0;
-  std::optional<kv::Age> age;  // from the first attempt on
+  std::optional<kv::Age> age;     // from the first attempt on
+  std::optional<kv::Age> holder;  // of the reservation that ends with it
   // It reads all groups twice before it takes intents.
   bool only_reads = false;
   bool may_peek = true;  // the first of those reads needs no read index
@@ -90,11 +91,15 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   run->deadline_nanos = context_.DeadlineOf(request);
   run->only_reads = !request.IsWrite();
   run->after_conflict = after_conflict;
+  if (request.reserve() == kv::Extension::Reserve::kEnd) {
+    run->holder = AgeOfHolder(request);
+  }
   request.sets_expiry = whole.SetsExpiry();
   request.weight = static_cast<uint32_t>(whole.size());
   run->request = std::move(request);
   std::string why =
-      context_.WhyNoRoom(whole.NeedsDiskSpace(), run->request.sets_expiry);
+      context_.WhyNoRoom(whole.NeedsDiskSpace() && !run->request.only_removes(),
+                         run->request.sets_expiry);
   if (runs_ + context_.open().decisions().size() >= kv::kMaxOpenTransactions ||
       run_bytes_ >= kv::kMaxOpenTransactionBytes) {
     why = absl::StrCat("group ", context_.group().value(),
@@ -152,7 +157,7 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
     return RetryLater(run, "a key's slot is moving");
   run->calls.clear();
   for (TransactionPart& part : *parts) run->calls.push_back({std::move(part)});
-  if (run->only_reads) return Begin(run);
+  if (run->only_reads || run->holder) return Begin(run);
   // Intents would be taken in vain while home's own keys are held.
   ClaimOwnKeys(run, run->calls.front().part, false,
                &TransactionCoordinator::Begin);
@@ -165,13 +170,20 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
     return ClaimOwnKeys(run, run->whole(), false,
                         &TransactionCoordinator::EnqueueWhole);
   }
-  reader_.Start({.part = {run->request.body, &run->whole()},
-                 .since_nanos = run->since_nanos,
-                 .deadline_nanos = run->deadline_nanos,
-                 .done = [this, run](kv::Result result, kv::PartRead read) {
-                   End(run, result.ok() ? AnswerOf(std::move(read.outcome))
-                                        : std::move(result));
-                 }});
+  PartReader::Read own{
+      .part = {run->request.body, &run->whole()},
+      .since_nanos = run->since_nanos,
+      .deadline_nanos = run->deadline_nanos,
+      .done = [this, run](kv::Result result, kv::PartRead read) {
+        End(run, result.ok() ? AnswerOf(std::move(read.outcome))
+                             : std::move(result));
+      }};
+  // A read that reserves needs no read index: its holder compares the keys.
+  const bool reserves =
+      !run->holder && run->request.reserve() != kv::Extension::Reserve::kNo;
+  if (!reserves || !context_.ready()) return reader_.Start(std::move(own));
+  own.time.now = context_.now();
+  reader_.Continue(std::move(own));
 }
 
 void TransactionCoordinator::EnqueueWhole(const RunPointer& run) {
@@ -184,10 +196,12 @@ void TransactionCoordinator::ClaimOwnKeys(
     const RunPointer& run, const kv::Transaction& own, bool holds_intents,
     void (TransactionCoordinator::*granted)(const RunPointer&)) {
   if (context_.locks().idle()) return (this->*granted)(run);
+  // A commit takes the place of its reservation, at the front of the queue.
+  const std::optional<kv::Age> holder = std::exchange(run->holder, {});
   context_.Claim(
       {.keys = ClaimedKeys(own, run->after_conflict),
        .age = holds_intents ? run->age : std::nullopt,
-       .since_nanos = run->since_nanos,
+       .since_nanos = holder ? 0 : run->since_nanos,
        .deadline_nanos = run->deadline_nanos,
        .bytes = run->bytes,
        .done = [this, run, granted](LockQueue::Outcome outcome,
@@ -202,6 +216,7 @@ void TransactionCoordinator::ClaimOwnKeys(
            End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
          }
        }});
+  if (holder) reservations_.Release(*holder);
 }
 
 // ---- across groups ----
@@ -221,7 +236,7 @@ void TransactionCoordinator::Begin(const RunPointer& run) {
   }
   run->id = {context_.group(), context_.core().term(), ++counter_};
   if (!run->age) {
-    run->age = {context_.WallMillis(), run->id};
+    run->age = run->holder.value_or(kv::Age{context_.WallMillis(), run->id});
     ++across_groups_;
   }
   attempts_[run->id] = run;
@@ -301,7 +316,8 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
   TransactionItem item = PartRequest{
       .prepare = {run->id, *run->age, std::move(call->part)},
       .mode = run->mode(),
-      .holds_intents = run->calls.size() > 2 && call->group != run->contended,
+      .holds_intents = (run->calls.size() > 2 || run->holder) &&
+                       call->group != run->contended,
       .after_conflict = run->after_conflict,
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
       .timeout_ms =
@@ -469,6 +485,7 @@ void TransactionCoordinator::RetryNow(const RunPointer& run) {
   }
   ++retries_;
   Release(run.get());
+  EndReservation(run.get());
   Attempt(run);
 }
 
@@ -482,12 +499,20 @@ void TransactionCoordinator::RetryLater(const RunPointer& run,
   }
   ++retries_;
   Release(run.get());
+  EndReservation(run.get());
   run->first_digest.reset();
   paused_.push_back(run);
 }
 
+void TransactionCoordinator::EndReservation(Run* run) {
+  if (const auto holder = std::exchange(run->holder, {})) {
+    reservations_.Release(*holder);
+  }
+}
+
 void TransactionCoordinator::End(const RunPointer& run, kv::Result result) {
   Release(run.get());
+  EndReservation(run.get());
   Forget(*run);
   if (result.code == kv::Code::kNotLeader)
     result = context_.Deposed(run->request);

@@ -14,14 +14,16 @@
 #include <vector>
 
 #include "server/replica/transaction/part_reader.h"
+#include "server/replica/transaction/reservations.h"
 #include "server/replica/transaction/transaction_context.h"
 
 namespace kv739::server {
 
 class TransactionCoordinator {
  public:
-  TransactionCoordinator(TransactionContext* context, PartReader* reader)
-      : context_(*context), reader_(*reader) {}
+  TransactionCoordinator(TransactionContext* context, PartReader* reader,
+                         Reservations* reservations)
+      : context_(*context), reader_(*reader), reservations_(*reservations) {}
 
   // `after_conflict`: its entry has met an intent.
   void Start(Operation request, bool after_conflict);
@@ -66,6 +68,7 @@ class TransactionCoordinator {
 
   // Ends the attempt, and releases the intents that no decision needs.
   void Release(Run* run);
+  void EndReservation(Run* run);
   void RetryNow(const RunPointer& run);
   void RetryLater(const RunPointer& run, std::string why);
   void End(const RunPointer& run, kv::Result result);
@@ -75,6 +78,7 @@ class TransactionCoordinator {
 
   TransactionContext& context_;
   PartReader& reader_;
+  Reservations& reservations_;
   uint64_t counter_ = 0;
   size_t runs_ = 0;
   uint64_t run_bytes_ = 0;

@@ -73,17 +73,21 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
   if (request.mode != PartRequest::Mode::kPrepare)
     return Read(call, std::move(request), since, deadline);
   call->part = std::make_unique<kv::Prepared>(std::move(request.prepare));
+  // A commit takes the place of its reservation, at the front of the queue.
+  const kv::Age age = call->part->age;
+  const bool reserved = IsAgeOfHolder(age);
   context_.Claim(
       {.keys = ClaimedKeys(call->part->part, request.after_conflict),
        .age = request.holds_intents ? std::optional(call->part->age)
                                     : std::nullopt,
        .reserves = call->part.get(),
-       .since_nanos = since,
+       .since_nanos = reserved ? 0 : since,
        .deadline_nanos = deadline,
        .bytes = call->bytes,
        .done = [this, call](LockQueue::Outcome outcome, std::string text) {
          OnClaimed(call, outcome, std::move(text));
        }});
+  if (reserved) reservations_.Release(age);
 }
 
 void TransactionParticipant::Read(const CallPointer& call, PartRequest request,

@@ -11,14 +11,16 @@
 #include <string>
 
 #include "server/replica/transaction/part_reader.h"
+#include "server/replica/transaction/reservations.h"
 #include "server/replica/transaction/transaction_context.h"
 
 namespace kv739::server {
 
 class TransactionParticipant {
  public:
-  TransactionParticipant(TransactionContext* context, PartReader* reader)
-      : context_(*context), reader_(*reader) {}
+  TransactionParticipant(TransactionContext* context, PartReader* reader,
+                         Reservations* reservations)
+      : context_(*context), reader_(*reader), reservations_(*reservations) {}
 
   void OnRequest(raft::NodeId from, PartRequest request);
   void OnFinish(raft::NodeId from, const kv::Finish& finish);
@@ -54,6 +56,7 @@ class TransactionParticipant {
 
   TransactionContext& context_;
   PartReader& reader_;
+  Reservations& reservations_;
   std::map<kv::TransactionId, CallPointer> calls_;
   uint64_t call_bytes_ = 0;
   std::set<raft::Index> finishing_;

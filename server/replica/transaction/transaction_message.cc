@@ -51,7 +51,7 @@ bool IsValidPart(kv::Transaction* part) {
       }
     }
   }
-  const bool valid = kv::ValidateTransaction(*part).ok();
+  const bool valid = kv::ValidateTransaction(*part, {.extended = true}).ok();
   for (kv::Options* options : combined) options->Set(kv::Option::kKeepTtl);
   return valid;
 }

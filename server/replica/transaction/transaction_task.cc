@@ -11,6 +11,7 @@
 #include "server/replica/transaction/coordinator.h"
 #include "server/replica/transaction/decision_sender.h"
 #include "server/replica/transaction/participant.h"
+#include "server/replica/transaction/reservations.h"
 
 namespace kv739::server {
 namespace {
@@ -23,6 +24,11 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
       : context_(context, this, this) {}
 
   void OnRequest(Operation request) override {
+    if (!request.IsWrite() &&
+        request.reserve() != kv::Extension::Reserve::kNo &&
+        request.reserve() != kv::Extension::Reserve::kEnd) {
+      return reservations_.OnRequest(std::move(request));
+    }
     coordinator_.Start(std::move(request), /*after_conflict=*/false);
   }
 
@@ -64,6 +70,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   }
 
   void Advance() override {
+    reservations_.Advance();
     reader_.Advance();
     context_.mail().Flush();
   }
@@ -79,6 +86,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
     if (context_.nanos() < swept_nanos_ + kSweepNanos) return;
     swept_nanos_ = context_.nanos();
     participant_.Sweep();
+    reservations_.Sweep();
     context_.locks().Sweep(swept_nanos_, [this](const kv::Prepared& prepared) {
       return participant_.IsStuck(prepared);
     });
@@ -107,6 +115,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   void OnRoleChanged(bool leads) override {
     if (leads) return;
     context_.locks().CancelAll();
+    reservations_.Reset();
     coordinator_.Reset();
     participant_.Reset();
     decisions_.Reset();
@@ -120,7 +129,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   bool Busy() const override {
     const kv::OpenTransactions& open = context_.open();
     return reader_.busy() || coordinator_.busy() || participant_.busy() ||
-           context_.locks().size() > 0 ||
+           reservations_.busy() || context_.locks().size() > 0 ||
            (context_.leads() &&
             !(open.prepared().empty() && open.decisions().empty()));
   }
@@ -232,8 +241,12 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
 
   TransactionContext context_;
   PartReader reader_{&context_};
-  TransactionCoordinator coordinator_{&context_, &reader_};
-  TransactionParticipant participant_{&context_, &reader_};
+  Reservations reservations_{&context_, [this](Operation read) {
+                               coordinator_.Start(std::move(read),
+                                                  /*after_conflict=*/false);
+                             }};
+  TransactionCoordinator coordinator_{&context_, &reader_, &reservations_};
+  TransactionParticipant participant_{&context_, &reader_, &reservations_};
   DecisionSender decisions_{&context_};
   uint64_t swept_nanos_ = 0;
 };

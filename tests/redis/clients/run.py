@@ -51,12 +51,20 @@ def framework_programs(scratch: Path) -> dict[str, Program]:
     def python(file: str, module: str) -> Program:
         return Program([sys.executable, HERE / file], [sys.executable, "-c", f"import {module}"])
 
+    def php(file: str, package: str) -> Program:
+        return Program(["php", HERE / file], ["php", "-r", f"require '{package}/autoload.php';"])
+
     programs = {
         "django": python("django_cache.py", "django_redis"),
         "limits": python("python_limits.py", "limits, redis"),
         "rails": Program(["ruby", HERE / "rails_cache.rb"],
                          ["ruby", "-rredis", "-ractive_support", "-e", ""]),
         "php": Program(["php", HERE / "php_sessions.php"], ["php", "--ri", "redis"]),
+        "celery": python("celery_jobs.py", "celery"),
+        "rq": python("rq_jobs.py", "rq"),
+        "sidekiq": Program(["ruby", HERE / "sidekiq_jobs.rb"], ["ruby", "-rsidekiq", "-e", ""]),
+        "laravel": php("laravel_queue.php", "Illuminate/Queue"),
+        "symfony": php("symfony.php", "Symfony/Component/Lock"),
     }
     # Node.js looks for packages beside the program.
     (scratch / "node_modules").symlink_to(NPM_DIRECTORY / "node_modules")

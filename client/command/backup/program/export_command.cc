@@ -1,6 +1,8 @@
 // export --from: the keys of one restore point, on standard output.
+#include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -14,7 +16,7 @@
 namespace kv739::command {
 namespace {
 
-class PointExporter {
+class PointExporter final : private kv::PageSource {
  public:
   explicit PointExporter(const BackupJob& job)
       : job_(job),
@@ -31,12 +33,16 @@ class PointExporter {
 
  private:
   static constexpr size_t kPageBytes = 64 << 10;
+  static constexpr size_t kMaxSlotBytes = size_t{2} << 30;
 
   absl::Status CheckScope(const backup::Chain& chain);
   absl::Status CopyKeys(const backup::Chain& chain, const backup::Cut& cut);
   // `clock` is that of the record's slot at `cut_unix_ms`.
   absl::Status Add(const backup::Record& record, uint64_t cut_unix_ms,
                    kv::Millis clock);
+  // Pages and their root are in one slot, in any order.
+  absl::Status AddCollections();
+  const std::string* FindPage(const std::string& key) override;
   void WritePage();
   void Summarize(const backup::FileName& point);
 
@@ -50,6 +56,11 @@ class PointExporter {
   uint64_t keys_ = 0;
   uint64_t expired_ = 0;
   uint64_t ttls_lost_ = 0;
+  // The collections of the current slot.
+  kv::Slot slot_ = 0;
+  std::map<std::string, kv::Item> roots_;
+  std::map<std::string, std::string> pages_;
+  size_t slot_bytes_ = 0;
 };
 
 absl::Status PointExporter::Run(const backup::Catalog& catalog) {
@@ -104,17 +115,33 @@ absl::Status PointExporter::CopyKeys(const backup::Chain& chain,
     if (!go_on(record.slot, kv::kSlotCount)) {
       return absl::CancelledError("interrupted");
     }
-    absl::Status status = Add(record, cut.unix_ms, clocks[record.slot]);
+    absl::Status status;
+    if (std::exchange(slot_, record.slot) != record.slot) {
+      status = AddCollections();
+    }
+    status.Update(Add(record, cut.unix_ms, clocks[record.slot]));
     if (!status.ok()) return status;
     if (page_.size() >= kPageBytes) WritePage();
   }
+  if (absl::Status status = AddCollections(); !status.ok()) return status;
   WritePage();
   return absl::OkStatus();
 }
 
 absl::Status PointExporter::Add(const backup::Record& record,
                                 uint64_t cut_unix_ms, kv::Millis clock) {
-  if (!absl::StartsWith(record.key, prefix_)) return absl::OkStatus();
+  if (!absl::StartsWith(kv::OwnerOfKey(record.key), prefix_)) {
+    return absl::OkStatus();
+  }
+  if (kv::IsPageKey(record.key)) {
+    pages_.emplace(record.key, record.value);
+    slot_bytes_ += record.key.size() + record.value.size();
+    if (slot_bytes_ <= kMaxSlotBytes) return absl::OkStatus();
+    return absl::ResourceExhaustedError(
+        absl::StrCat("slot ", slot_,
+                     " has more than 2 GiB of collections; restore the "
+                     "backup, and export from the cluster"));
+  }
   kv::ItemView item = record.item();
   if (record.expiry != 0) {
     const uint64_t expires_unix_ms = cut_unix_ms + (record.expiry - clock);
@@ -126,7 +153,34 @@ absl::Status PointExporter::Add(const backup::Record& record,
     if (encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
   }
   ++keys_;
-  return encoder_.Append(record.key, item, &page_);
+  if (!kv::IsCollection(item.type)) {
+    return encoder_.Append(record.key, item, &page_);
+  }
+  roots_.emplace(record.key, item.Copy());
+  return absl::OkStatus();
+}
+
+const std::string* PointExporter::FindPage(const std::string& key) {
+  return &pages_[key];
+}
+
+absl::Status PointExporter::AddCollections() {
+  for (const auto& [key, root] : roots_) {
+    for (transfer::Encoder::Position position; position.more;) {
+      kv::Collection all(this, key, root.type, /*random=*/0);
+      all.Load(root.value);
+      auto next =
+          encoder_.AppendElements(key, root.ttl_ms, all, position, &page_);
+      if (!next.ok()) return next.status();
+      if (!all.fault().empty()) return absl::DataLossError(all.fault());
+      position = *std::move(next);
+      if (page_.size() >= kPageBytes) WritePage();
+    }
+  }
+  roots_.clear();
+  pages_.clear();
+  slot_bytes_ = 0;
+  return absl::OkStatus();
 }
 
 void PointExporter::WritePage() {

@@ -203,7 +203,9 @@ std::string HistoryTable(const std::vector<KeyChange>& changes, bool color) {
   for (const KeyChange& change : changes) {
     std::string value = change.value.substr(0, kValueBytes);
     if (change.value.size() > kValueBytes) value += "...";
-    if (change.is_hash()) value = "(a hash)";
+    if (change.type != kv::ValueType::kBytes) {
+      value = absl::StrCat("(a ", kv::NameOf(change.type), ")");
+    }
     table.Add({ChangeName(change), CutCell(change.point_before),
                DateCell(change.point_before), CutCell(change.first_point),
                DateCell(change.first_point), std::move(value)});

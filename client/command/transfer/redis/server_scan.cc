@@ -44,7 +44,7 @@ void ServerScan::Entry::Omit(Omission why) {
 
 void ServerScan::Entry::CheckSize(size_t value_size) {
   size = value_size;
-  record.problem = SizeProblem(record.key.size(), size);
+  record.problem = SizeProblem(record, size);
   wanted = !record.bad();
 }
 
@@ -52,6 +52,11 @@ absl::StatusOr<bool> ServerScan::Next(Record* record) {
   while (page_.empty()) {
     if (last_page_) return false;
     if (absl::Status status = ReadPage(); !status.ok()) return status;
+  }
+  if (page_.front().IsCollection()) {
+    if (absl::Status status = ReadElements(record); !status.ok()) return status;
+    if (!record->more) page_.pop_front();
+    return true;
   }
   if (requested_ == 0) RequestValues();
   Entry& entry = page_.front();
@@ -84,6 +89,7 @@ absl::Status ServerScan::ReadPage() {
   for (const redisReply* key : ElementsOf(*parts[1])) {
     Entry entry;
     entry.record.key = std::string(TextOf(*key));
+    entry.record.long_key = true;
     entry.wanted = absl::StartsWith(entry.record.key, options_.prefix);
     if (!IsRepeated(entry.record.key)) page_.push_back(std::move(entry));
   }
@@ -93,6 +99,9 @@ absl::Status ServerScan::ReadPage() {
           entry->Omit(Omission::kVanished);
         } else if (TextOf(type) == "hash") {
           entry->record.type = kv::ValueType::kHash;
+        } else if (const auto other = kv::CollectionTypeNamed(TextOf(type))) {
+          entry->record.type = *other;
+          entry->CheckSize(0);
         } else if (TextOf(type) != "string") {
           entry->Omit(Omission::kOtherType);
           entry->record.other_type = std::string(TextOf(type).substr(0, 100));
@@ -108,10 +117,8 @@ absl::Status ServerScan::ReadPage() {
     if (!entry->record.is_hash()) {
       entry->CheckSize(static_cast<size_t>(size.integer));
     } else if (size.integer > kMaxHashFields) {
-      entry->record.problem = absl::StrCat(
-          "the hash has ", size.integer, " fields, which exceed the limit of ",
-          kv::kMaxValueBytes, " bytes");
-      entry->wanted = false;
+      entry->record.type = kv::ValueType::kLargeHash;
+      entry->CheckSize(0);
     } else {
       entry->fields = static_cast<size_t>(size.integer);
     }
@@ -170,7 +177,9 @@ absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
       hash->Omit(Omission::kVanished);
       continue;
     }
-    hash->CheckSize(hash->size);
+    const bool is_large = hash->size > kv::kMaxValueBytes;
+    if (is_large) hash->record.type = kv::ValueType::kLargeHash;
+    hash->CheckSize(is_large ? 0 : hash->size);
     if (!asks_expiries) continue;
     if (absl::Status s = ReceiveFieldExpiries(hash); !s.ok()) return s;
   }
@@ -197,7 +206,7 @@ absl::Status ServerScan::ReceiveFieldExpiries(Entry* hash) {
 }
 
 bool ServerScan::IsRepeated(const std::string& key) {
-  if (key.size() > kv::kMaxKeyBytes) return false;
+  if (key.size() > kv::kMaxLongKeyBytes) return false;
   if (recent_.size() >= kRecentKeys) earlier_ = std::exchange(recent_, {});
   return earlier_.contains(key) || !recent_.insert(key).second;
 }
@@ -209,10 +218,11 @@ absl::Status ServerScan::AskAll(
     return entry.record.is_hash() ? for_hash : command;
   };
   for (const Entry& entry : page_) {
-    if (entry.wanted) connection_.Queue({name(entry), entry.record.key});
+    if (!entry.wanted || entry.IsCollection()) continue;
+    connection_.Queue({name(entry), entry.record.key});
   }
   for (Entry& entry : page_) {
-    if (!entry.wanted) continue;
+    if (!entry.wanted || entry.IsCollection()) continue;
     const absl::StatusOr<Reply> reply = connection_.Receive();
     if (!reply.ok()) return reply.status();
     if (!take(**reply, &entry)) {
@@ -236,7 +246,7 @@ void ServerScan::RequestValues() {
     connection_.Queue({"PTTL", entry.record.key});
     bytes += entry.size;
   } while (page_.front().wanted && requested_ < page_.size() &&
-           bytes < kRequestedBytes);
+           !page_[requested_].IsCollection() && bytes < kRequestedBytes);
 }
 
 absl::Status ServerScan::ReceiveValue(Entry* entry) {

@@ -1,6 +1,6 @@
 // Reads the keys of one Redis server, a page of SCAN at a time: first their
 // types, then the sizes of the strings and hashes, and then only the values
-// that fit.
+// that fit. Collections are read in parts.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
 #define KV739_CLIENT_COMMAND_TRANSFER_REDIS_SERVER_SCAN_H_
 
@@ -35,6 +35,10 @@ class ServerScan {
     size_t fields = 0;   // of a hash
     bool wanted = true;  // more is to be read about it
 
+    std::string cursor;  // in a collection, after its first part
+    bool IsCollection() const {
+      return wanted && kv::IsCollection(record.type);
+    }
     void Omit(Omission why);
     void CheckSize(size_t value_size);
   };
@@ -50,6 +54,10 @@ class ServerScan {
   absl::Status Measure(const std::vector<Entry*>& hashes);
   // The reply to HPTTL. A field's own time to live makes the key bad.
   absl::Status ReceiveFieldExpiries(Entry* hash);
+  // The next part of the first entry, in server_scan_elements.cc.
+  absl::Status ReadElements(Record* part);
+  absl::Status ReadStreamState(Entry* stream);
+  absl::Status RequestElements(Entry* entry, Record* part);
   void RequestValues();
   absl::Status ReceiveHash(Entry* entry);
   absl::Status ReceiveValue(Entry* entry);

@@ -3,13 +3,16 @@
 import {bodyOf, expectOk, request} from './api.js';
 import {confirmThen, h, patch} from './dom.js';
 import {count, sentence, timeLeft} from './format.js';
-import {decode, nameOf, percentEncoded} from './key_names.js';
+import {decode, isLong, nameOf, percentEncoded} from './key_names.js';
 import {viewOf} from './value_view.js';
 import {card, textInput} from './widgets.js';
 
 // The key as the server has it, and the version that was read. No version: the key did not exist.
 let current = {key: null, version: null, expiresAt: null};
 let latestRead = 0;
+// Of a collection: where each page begins up to the one shown, and the next.
+let offsets = [];
+let nextOffset = 0;
 
 const button = (id, text, onclick, attributes) => h('button', {type: 'button', id, onclick, ...attributes}, text);
 
@@ -24,6 +27,8 @@ const removeTtl = button('remove-ttl', 'Remove', () => attempt(touch, 'off'));
 const writeButton = h('button', {id: 'write', class: 'primary'}, 'Write');
 const deleteButton = button('delete', 'Delete', () =>
   confirmThen(`Delete the key ${nameOf(wanted().key)}? This cannot be undone.`, 'Delete key', () => attempt(deleteKey)));
+const earlier = button('earlier-elements', 'Previous', () => attempt(readElements, current.key, offsets.slice(0, -1)), {hidden: true});
+const later = button('later-elements', 'Next', () => attempt(readElements, current.key, [...offsets, nextOffset]), {hidden: true});
 const download = h('a', {id: 'download', hidden: true}, 'Download');
 
 const element = card('editor', 'View and edit', null,
@@ -35,7 +40,7 @@ const element = card('editor', 'View and edit', null,
     valueView,
     h('label', {for: 'ttl'}, 'Time to live ', expires),
     h('div', {class: 'row'}, ttlInput, setTtl, removeTtl),
-    h('div', {class: 'row actions'}, writeButton, deleteButton, download),
+    h('div', {class: 'row actions'}, writeButton, deleteButton, download, earlier, later),
     outcome));
 
 function say(text, isError = false) {
@@ -93,6 +98,7 @@ function showValue(text) {
 function offerDownload(key, content, view = null) {
   valueView.textContent = view;
   valueView.hidden = view === null;
+  earlier.hidden = later.hidden = true;
   URL.revokeObjectURL(download.href);
   download.hidden = content === undefined;
   if (download.hidden) return;
@@ -107,6 +113,21 @@ function onKeyTyped() {
   showState();
 }
 
+async function readElements(key, pages) {
+  const thisRead = ++latestRead;
+  const response = await request(`${pathOf(key, 'elements')}?offset=${pages.at(-1)}`);
+  const page = await bodyOf(response, 'json');
+  if (thisRead !== latestRead) return;
+  offsets = pages;
+  nextOffset = page.offset + page.elements.length;
+  setCurrent(key, isLong(key) ? null : `"${page.version}"`, page.ttl_ms ? Date.now() + page.ttl_ms : null);
+  const word = (text) => typeof text === 'string' ? JSON.stringify(text) : nameOf(text);
+  offerDownload(key, undefined, page.elements.map((words, n) => `${page.offset + n}  ${words.map(word).join(' ')}`).join('\n'));
+  earlier.hidden = pages.length === 1;
+  later.hidden = nextOffset >= page.size;
+  say(`A ${page.type} with ${count(page.size, 'element')}, version ${page.version}. Change it with Redis commands.`);
+}
+
 async function read(key) {
   const thisRead = ++latestRead;
   keyInput.value = nameOf(key);
@@ -115,6 +136,7 @@ async function read(key) {
   showValue(null);
   setCurrent(key, null);
   say('Reading.');
+  if (isLong(key)) return readElements(key, [0]);
   const response = await request(pathOf(key));
   const bytes = response.status === 404 ? null : await bodyOf(response, 'arrayBuffer');
   if (thisRead !== latestRead) return;
@@ -122,6 +144,7 @@ async function read(key) {
     showValue('');
     return say('This key does not exist. Click Write to create it.');
   }
+  if (response.headers.get('KV739-Type') === 'collection') return readElements(key, [0]);
   const text = decode(bytes);
   const isHash = response.headers.get('KV739-Type') === 'hash';
   const editable = !isHash && text !== null && !/[\0\r]/.test(text);

@@ -7,6 +7,9 @@ export const nameOf = (key) => isBinary(key) ? `base64 ${key.base64}` : key;
 const bytesOf = (key) =>
   isBinary(key) ? Uint8Array.from(atob(key.base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(key);
 
+// Only Redis commands can change such a key.
+export const isLong = (key) => bytesOf(key).length > 256;
+
 // By bytes, as the servers sort.
 export function compareKeys(a, b) {
   const [left, right] = [bytesOf(a), bytesOf(b)];

@@ -37,17 +37,20 @@ constexpr absl::Duration kSizingTime = absl::Seconds(1);
 // One step runs at a time, except for the reads of one round of Measure().
 class FolderScan : public std::enable_shared_from_this<FolderScan> {
  public:
-  FolderScan(KeyClient client, FolderListing listing,
+  FolderScan(KeyClient client, FolderListing listing, bool long_keys,
              std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
       : client_(std::move(client)),
         listing_(std::move(listing)),
+        extension_(long_keys ? kv::Extend() : nullptr),
         memory_(std::move(memory)),
         reply_(std::move(reply)) {}
 
   void ReadRange(kv::ScanRequest range) {
     range.keys_only = true;
+    kv::Request request = kv::RangeRequest(range);
+    request.extension = extension_;
     client_.Execute(
-        kv::RangeRequest(range),
+        std::move(request),
         [self = shared_from_this(), range](kv::Result& result) {
           self->OnRange(range, result);
         },
@@ -123,7 +126,7 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
       client_.Execute(
           KeyRequest(kv::Action::kGet, *keys_[i].name),
           [self = shared_from_this(), i, end](kv::Result& result) {
-            if (result.ok() && result.found) {
+            if (result.ok() && result.found && !kv::IsCollection(result.type)) {
               self->keys_[i].bytes = result.value.size();
               self->sized_bytes_ += result.value.size();
             }
@@ -159,6 +162,7 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 
   const KeyClient client_;
   FolderListing listing_;
+  const std::shared_ptr<const kv::Extension> extension_;
   const std::shared_ptr<http::MemoryBudget> memory_;
   http::MemoryBudget::Lease lease_;  // for listing_
   http::Reply reply_;
@@ -191,7 +195,7 @@ void ListFolder(uint32_t feature_level, const KeyClient& client,
       FolderListing(std::string(parameters.Text("prefix")),
                     delimiter == nullptr ? "/" : *delimiter,
                     parameters.Count("limit").value_or(kDefaultPage)),
-      request.response_memory, std::move(reply));
+      parameters.Flag("long_keys"), request.response_memory, std::move(reply));
   if (feature_level < kv::kNamespaceLevel &&
       parameters.Text("cursor").empty()) {
     return scan->ReadPage();

@@ -34,8 +34,9 @@ http::Response Bytes(kv::Result* result) {
   http::Response response;
   response.content_type = "application/octet-stream";
   response.body = std::move(result->value);
-  if (result->is_hash()) {
-    response.headers.emplace_back("KV739-Type", "hash");
+  if (result->type != kv::ValueType::kBytes) {
+    response.headers.emplace_back("KV739-Type",
+                                  result->is_hash() ? "hash" : "collection");
   }
   return response;
 }

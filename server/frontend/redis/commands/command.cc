@@ -28,6 +28,9 @@ absl::Span<const Command* const> AllCommands() {
     auto* all = new std::vector<const Command*>;
     for (const absl::Span<const Command> family :
          {StringCommands(), CounterCommands(), KeyCommands(), HashCommands(),
+          ListCommands(), BlockingListCommands(), SetCommands(),
+          SortedSetCommands(), SortedRangeCommands(), CombiningCommands(),
+          StreamCommands(), BitfieldCommands(), MessageCommands(),
           EvalCommands(), ScriptCommands(), ConnectionCommands(),
           ServerCommands(), DatabaseCommands(),
           absl::MakeConstSpan(kTransactionCommands)}) {

@@ -7,10 +7,12 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "server/frontend/redis/engine/job.h"
 #include "server/frontend/redis/protocol/arguments.h"
 #include "server/frontend/redis/protocol/reply.h"
 
@@ -48,6 +50,9 @@ struct Command {
     // With more keys than a transaction takes, it runs in parts.
     kSplittable = 1 << 7,
     kIgnoresValues = 1 << 8,  // only the existence of its keys matters
+    kRemoves = 1 << 9,        // adds nothing, so a full disk or quota allows it
+    kBlocks = 1 << 10,        // its handler may await keys; see Attempt
+    kSubscription = 1 << 11,  // has no handler: the session executes it
   };
   // Positions in the arguments; a negative `last` counts from the end.
   struct KeyPositions {
@@ -71,6 +76,23 @@ struct Command {
   absl::Span<const Command> (*subcommands)() = nullptr;
 
   bool Has(uint16_t flag) const { return (flags & flag) != 0; }
+  // For a row with `on_keys`.
+  Call CallWith(Arguments arguments, Database database, uint64_t seed) const {
+    return {.handler = on_keys,
+            .arguments = std::move(arguments),
+            .database = database,
+            .may_write = Has(kWrite),
+            .seed = seed,
+            .needs_values = !Has(kIgnoresValues),
+            .adds = Has(kWrite) && !Has(kRemoves | kScript | kScriptBySha)};
+  }
+  // Calls visit(position) for each argument that `keys` names.
+  template <typename Visit>
+  void ForEachKey(size_t arguments, Visit visit) const {
+    const int last =
+        keys.last + (keys.last < 0 ? static_cast<int>(arguments) : 0);
+    for (int n = keys.first; n != 0 && n <= last; n += keys.step) visit(n);
+  }
   bool TakesArguments(size_t count) const {
     return arity < 0 ? count >= static_cast<size_t>(-arity)
                      : count == static_cast<size_t>(arity);
@@ -89,11 +111,25 @@ absl::Span<const Command> StringCommands();
 absl::Span<const Command> CounterCommands();
 absl::Span<const Command> KeyCommands();
 absl::Span<const Command> HashCommands();
+absl::Span<const Command> ListCommands();
+absl::Span<const Command> BlockingListCommands();
+absl::Span<const Command> SetCommands();
+absl::Span<const Command> SortedSetCommands();
+absl::Span<const Command> SortedRangeCommands();
+absl::Span<const Command> CombiningCommands();  // SUNION, ZINTERSTORE, ...
+absl::Span<const Command> StreamCommands();
+absl::Span<const Command> BitfieldCommands();
+absl::Span<const Command> MessageCommands();  // PUBLISH, SUBSCRIBE, ...
 absl::Span<const Command> EvalCommands();
 absl::Span<const Command> ScriptCommands();      // SCRIPT, FUNCTION
 absl::Span<const Command> ConnectionCommands();  // HELLO, AUTH, CLIENT, ...
 absl::Span<const Command> ServerCommands();      // INFO, CONFIG, COMMAND
 absl::Span<const Command> DatabaseCommands();    // SCAN, KEYS, DBSIZE, FLUSH*
+
+// In the background, into Services::key_counts.
+void CountAllDatabases(Services* services,
+                       std::shared_ptr<const Identity> identity,
+                       Database first = 0);
 
 // Errors, with their code. `name` may be "command|subcommand".
 std::string WrongArity(absl::string_view name);
@@ -101,6 +137,16 @@ std::string UnknownCommand(const Arguments& arguments);
 std::string UnknownSubcommand(const Arguments& arguments);
 // For EVAL and its variants. Empty if their number of keys is valid.
 absl::string_view CheckScriptKeyCount(const Arguments& arguments);
+
+// Null if there is a database with this number.
+inline const char* DatabaseError(int64_t number) {
+  if (number < INT32_MIN || number > INT32_MAX) {
+    return "ERR value is out of range, value must between -2147483648 and "
+           "2147483647";
+  }
+  return number < 0 || number >= kDatabases ? "ERR DB index is out of range"
+                                            : nullptr;
+}
 
 }  // namespace kv739::redis
 

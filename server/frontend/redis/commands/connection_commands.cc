@@ -147,14 +147,8 @@ void AuthCommand(const LocalContext& context) {
 void SelectCommand(const LocalContext& context) {
   const std::optional<int64_t> number = ParseInteger(context.arguments[1]);
   if (!number) return context.reply.Error(kNotAnInteger);
-  if (*number < INT32_MIN || *number > INT32_MAX) {
-    return context.reply.Error(
-        "ERR value is out of range, value must between -2147483648 and "
-        "2147483647");
-  }
-  if (*number < 0 || *number >= kDatabases) {
-    return context.reply.Error("ERR DB index is out of range");
-  }
+  if (const char* error = DatabaseError(*number))
+    return context.reply.Error(error);
   if (*number != 0) {
     const std::string error =
         CheckPermission(*context.services.backend, *context.client.identity, "",
@@ -224,12 +218,13 @@ std::string UserNameOf(const ClientState& client) {
 std::string DescribeClient(const ClientState& client, absl::Duration now) {
   // redis-py fails without these fields.
   constexpr absl::string_view kUnmeasured =
-      " sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 "
+      " ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 "
       "omem=0 tot-mem=0";
   return absl::StrCat(
       "id=", client.id, " addr=", client.identity->sender.requester.from,
       " laddr=", client.local_address, " name=", client.name,
       " age=", absl::ToInt64Seconds(now - client.connected_at),
+      " sub=", client.channels.size(), " psub=", client.patterns.size(),
       " idle=", absl::ToInt64Seconds(now - client.active_at),
       " flags=N db=", static_cast<int>(client.database), kUnmeasured,
       " cmd=", client.last_command, " user=", UserNameOf(client),

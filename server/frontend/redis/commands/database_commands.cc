@@ -82,8 +82,9 @@ class KeysCall : public DatabaseWalk {
 
 class SizeCall : public DatabaseWalk {
  public:
-  SizeCall(ClusterContext context, KeyScope scope)
-      : DatabaseWalk(std::move(context), std::move(scope)) {}
+  SizeCall(ClusterContext context, Database database)
+      : DatabaseWalk(std::move(context), KeyScope::Of(database)),
+        database_(database) {}
 
   void Run() {
     if (CheckAccess(/*writes=*/false)) Start();
@@ -95,6 +96,8 @@ class SizeCall : public DatabaseWalk {
 
   bool Visit(Entries entries) override {
     total_ += entries.size();
+    expiring_ += std::ranges::count_if(
+        entries, [](const auto& one) { return one.expiry != 0; });
     in_slot_ += entries.size();
     if (in_slot_ > kExactKeys) SkipRestOfSlot();
     if (inside_slot()) return true;
@@ -105,13 +108,18 @@ class SizeCall : public DatabaseWalk {
     // A slot that a hash tag has filled says nothing about the others.
     const uint64_t unseen =
         (total_ - largest_) * (kv::kSlotCount - slot()) / (slot() - 1);
+    services().key_counts[database_] = {
+        total_ + unseen,
+        expiring_ + expiring_ * unseen / std::max<uint64_t>(total_, 1)};
     Reply reply(protocol());
     reply.Integer(static_cast<int64_t>(total_ + unseen));
     Finish(reply.Take());
     return false;
   }
 
+  const Database database_;
   uint64_t total_ = 0;
+  uint64_t expiring_ = 0;
   uint64_t in_slot_ = 0;
   uint64_t largest_ = 0;  // slot
 };
@@ -216,8 +224,8 @@ void KeysCommand(ClusterContext context) {
 }
 
 void DbSizeCommand(ClusterContext context) {
-  KeyScope scope = KeyScope::Of(context.client->database);
-  std::make_shared<SizeCall>(std::move(context), std::move(scope))->Run();
+  const Database database = context.client->database;
+  std::make_shared<SizeCall>(std::move(context), database)->Run();
 }
 
 // In Redis too, the keys are gone when ASYNC returns.
@@ -241,6 +249,22 @@ void FlushAllCommand(ClusterContext context) {
 }
 
 }  // namespace
+
+void CountAllDatabases(Services* services,
+                       std::shared_ptr<const Identity> identity,
+                       Database first) {
+  if (first == kDatabases) return;
+  const auto client = std::make_shared<ClientState>(
+      ClientState{.identity = std::move(identity), .database = first});
+  DbSizeCommand({{},
+                 client.get(),
+                 services,
+                 [services, client](const std::string& reply) {
+                   if (reply[0] == '-') return;
+                   CountAllDatabases(services, client->identity,
+                                     client->database + 1);
+                 }});
+}
 
 absl::Span<const Command> DatabaseCommands() {
   constexpr uint16_t kReads = Command::kRead | Command::kNotInMulti;

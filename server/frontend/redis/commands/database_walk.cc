@@ -58,7 +58,11 @@ bool DatabaseWalk::CheckAccess(bool writes) {
 
 bool DatabaseWalk::IsEmptyScope() const {
   return scope_.Hides(scope_.prefix) ||
-         scope_.prefix.size() > services().options.max_key_bytes;
+         scope_.prefix.size() >
+             kv::RequestLimits{
+                 .max_key_bytes = services().options.max_key_bytes,
+                 .extended = true}
+                 .longest_key();
 }
 
 void DatabaseWalk::Start(uint32_t small_size) {
@@ -95,6 +99,7 @@ void DatabaseWalk::Finish(std::string reply) {
 
 void DatabaseWalk::Execute(kv::Request request, absl::Duration time_left,
                            Backend::Done done) {
+  if (request.IsPaged()) request.extension = kv::Extend();
   services().backend->Execute(
       identity_->sender, std::move(request), time_left,
       [self = shared_from_this(), done = std::move(done)](

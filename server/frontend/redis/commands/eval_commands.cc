@@ -1,7 +1,9 @@
 // EVAL and its variants, and the commands that a script calls. The session has
 // already found the script, and checked the number of keys.
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "server/frontend/redis/commands/command.h"
@@ -14,6 +16,29 @@ namespace {
 
 constexpr size_t kFirstScriptKey = 3;
 
+bool ListsKeys(const Command& command) {
+  const absl::string_view name = command.name;
+  return name == "keys" || name == "scan";
+}
+
+// It does not see the writes of its own batch.
+std::string ListKeysForScript(const Pass& pass, const Arguments& arguments) {
+  struct Listing {
+    server::Notification done;
+    std::string reply;
+  };
+  const auto listing = std::make_shared<Listing>();
+  pass.backend->Post([owner = pass.job->owner.get(), arguments, listing] {
+    owner->ListKeys(arguments, [listing](std::string reply) {
+      listing->reply = std::move(reply);
+      listing->done.Notify();
+    });
+  });
+  return pass.runner->Await(listing->done)
+             ? std::move(listing->reply)
+             : EncodeError("UNAVAILABLE the server is shutting down");
+}
+
 // The error, or empty.
 std::string CheckScriptCall(const KeyContext& eval, const Command* command,
                             const Arguments& arguments) {
@@ -25,7 +50,7 @@ std::string CheckScriptCall(const KeyContext& eval, const Command* command,
   if (!command->TakesArguments(arguments.size())) {
     return "ERR Wrong number of args calling Redis command from script";
   }
-  if (command->on_keys == nullptr ||
+  if ((command->on_keys == nullptr && !ListsKeys(*command)) ||
       command->Has(Command::kScript | Command::kScriptBySha)) {
     return absl::StrCat("ERR This Redis command is not allowed from script: '",
                         command->name, "'");
@@ -33,27 +58,41 @@ std::string CheckScriptCall(const KeyContext& eval, const Command* command,
   if (command->Has(Command::kWrite) && !eval.call().may_write) {
     return "ERR Write commands are not allowed from read-only scripts.";
   }
-  if (eval.keys().ExceedsLimits()) return TooLargeForTransaction();
+  if (eval.keys().ExceedsLimits())
+    return TooLargeForTransaction(*eval.pass().options);
   return CheckKeyPermissions(*eval.pass().backend, eval.identity(), *command,
                              eval.call().database, arguments);
 }
 
-std::string RunScriptCall(const KeyContext& eval, const Arguments& arguments,
+std::string RunScriptCall(KeyContext& eval, const Arguments& arguments,
                           Protocol protocol) {
   const Command* const command = FindCommand(arguments[0]);
   const std::string error = CheckScriptCall(eval, command, arguments);
   if (!error.empty()) return EncodeError(error);
-  const Call call{.arguments = arguments, .database = eval.call().database};
+  if (command->on_keys == nullptr) {
+    return ListKeysForScript(eval.pass(), arguments);
+  }
+  const Call call =
+      command->CallWith(arguments, eval.call().database, eval.Random());
   Reply reply(protocol);
   KeyContext context(&eval.pass(), &eval.identity(), &call, &reply);
-  command->on_keys(context);
+  // One read for all keys of a command. MSET needs none.
+  if (command->keys.step == 1 && command->keys.last != command->keys.first &&
+      command->Has(Command::kRead | Command::kWrite)) {
+    command->ForEachKey(arguments.size(), [&context](size_t n) {
+      context.keys().Prefetch(context.Key(n));
+    });
+  }
+  context.Run();
+  // Its run will be discarded, and must not see an invented value.
+  if (!eval.keys().missing().empty() || !eval.pass().abort.empty()) {
+    return EncodeError("ERR the script was interrupted");
+  }
   return reply.Take();
 }
 
-// True if all of KEYS are there.
-bool PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
+void PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
   const server::Caller& caller = c.identity().sender.requester.caller;
-  const size_t missing = c.keys().missing().size();
   for (size_t n = first; n < first + count; ++n) {
     const std::string key = c.Key(n);
     // Only a call with this key is denied.
@@ -61,7 +100,6 @@ bool PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
       c.keys().Prefetch(key);
     }
   }
-  return c.keys().missing().size() == missing;
 }
 
 void RunEval(KeyContext& c) {
@@ -69,8 +107,8 @@ void RunEval(KeyContext& c) {
       absl::MakeConstSpan(c.call().arguments).subspan(kFirstScriptKey);
   const int64_t count = ParseInteger(c[2]).value_or(0);
   Pass& pass = c.pass();
-  if (!PrefetchScriptKeys(c, kFirstScriptKey, count) ||
-      pass.runner == nullptr) {
+  PrefetchScriptKeys(c, kFirstScriptKey, count);
+  if (pass.runner == nullptr || !c.keys().AwaitPages()) {
     pass.needs_runner = true;
     return;
   }

@@ -1,4 +1,6 @@
-// Commands on hashes. A hash is one value, and goes with its last field.
+// Commands on hashes. A small one is one value with its fields in the order of
+// their insertion, and becomes a collection when it outgrows a page.
+#include <algorithm>
 #include <cmath>
 #include <optional>
 #include <string>
@@ -6,63 +8,122 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "server/frontend/redis/commands/arithmetic.h"
+#include "server/frontend/redis/commands/collection_commands.h"
 #include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/commands/pattern.h"
-#include "server/frontend/redis/engine/key_context.h"
 
 namespace kv739::redis {
 namespace {
 
-// A missing key is an empty hash. Null after replying with an error.
-const Hash* HashOf(const KeyContext& c, const Value* value) {
-  static const Hash* const empty = new Hash;
-  if (!c.CheckHash(value)) return nullptr;
-  return value == nullptr ? empty : &*value->hash;
-}
-const Hash* PeekHash(KeyContext& c) {
-  return HashOf(c, c.keys().Peek(c.Key(1)));
-}
-const Hash* ReadHashToSet(KeyContext& c) {
-  return c.CheckNewKey(1) ? HashOf(c, c.keys().Read(c.Key(1))) : nullptr;
-}
+// The hash of the command's key, in either form. A missing key is an empty one.
+class Fields {
+ public:
+  // None after replying with an error.
+  static std::optional<Fields> Of(KeyContext& c, bool to_set = false) {
+    static const Hash* const empty = new Hash;
+    if (to_set && !c.CheckNewKey(1)) return std::nullopt;
+    const Value* const value = c.keys().Read(c.Key(1));
+    if (value == nullptr) return Fields(&c, empty, nullptr);
+    if (value->hash) return Fields(&c, &*value->hash, nullptr);
+    Collection* const tree = c.Open(1, ValueType::kLargeHash);
+    return tree != nullptr ? std::optional(Fields(&c, nullptr, tree))
+                           : std::nullopt;
+  }
 
-// Sets the fields and values that alternate in `words`. Returns how many fields
-// are new, or none after replying that the hash would be too large.
-std::optional<int64_t> SetFields(KeyContext& c, const Hash& old,
-                                 absl::Span<const std::string> words) {
-  absl::flat_hash_map<absl::string_view, size_t> sizes;
-  for (size_t n = 0; n < words.size(); n += 2) {
-    sizes[words[n]] = words[n + 1].size();
+  uint64_t size() const { return tree_ ? tree_->size() : flat_->size(); }
+  Collection* tree() const { return tree_; }
+  std::optional<std::string> Find(absl::string_view field) const {
+    if (tree_) return kv::FindMember(*tree_, field);
+    const std::optional<absl::string_view> value = flat_->Find(field);
+    return value ? std::optional(std::string(*value)) : std::nullopt;
   }
-  size_t bytes = old.bytes();
-  for (const auto& [field, size] : sizes) {
-    bytes += kv::HashFieldBytes(field.size(), size);
-    if (const auto value = old.Find(field)) {
-      bytes -= kv::HashFieldBytes(field.size(), value->size());
+  void ForEach(kv::MemberVisitor visit) const {
+    if (tree_) return kv::VisitMembers(*tree_, {}, visit);
+    flat_->ForEach([visit](auto field, auto value) { visit(field, value); });
+  }
+
+  // Sets the fields and values that alternate in `words`. Returns how many
+  // fields are new, or none after replying that they are too large.
+  std::optional<int64_t> Set(absl::Span<const std::string> words) {
+    for (size_t n = 0; n < words.size(); n += 2) {
+      if (!c_->CheckValueSize(words[n].size() + words[n + 1].size())) return {};
     }
+    if (flat_) {
+      const EngineOptions& options = *c_->pass().options;
+      const size_t bytes = FlatBytesWith(words);
+      if (bytes >
+              std::min<size_t>(options.page_bytes, options.max_value_bytes) &&
+          options.HasCollections()) {
+        BecomeTree();
+      } else if (!c_->CheckValueSize(bytes)) {
+        return std::nullopt;
+      }
+    }
+    Hash* const changed = flat_ ? &ModifyFlat() : nullptr;
+    int64_t added = 0;
+    for (size_t n = 0; n < words.size(); n += 2) {
+      added += changed ? changed->Set(words[n], words[n + 1])
+                       : kv::PutMember(*tree_, words[n], words[n + 1]);
+    }
+    return added;
   }
-  if (!c.CheckValueSize(bytes)) return std::nullopt;
-  std::optional<Hash>& hash = c.keys().Modify(c.Key(1)).hash;
-  if (!hash) hash.emplace();
-  int64_t added = 0;
-  for (size_t n = 0; n < words.size(); n += 2) {
-    if (hash->Set(words[n], words[n + 1])) ++added;
+
+  bool Erase(absl::string_view field) {
+    if (tree_) return kv::EraseMember(*tree_, field);
+    return flat_->Find(field) && ModifyFlat().Erase(field);
   }
-  return added;
-}
+
+ private:
+  Fields(KeyContext* c, const Hash* flat, Collection* tree)
+      : c_(c), flat_(flat), tree_(tree) {}
+
+  size_t FlatBytesWith(absl::Span<const std::string> words) const {
+    absl::flat_hash_map<absl::string_view, size_t> sizes;
+    for (size_t n = 0; n < words.size(); n += 2) {
+      sizes[words[n]] = words[n + 1].size();
+    }
+    size_t bytes = flat_->bytes();
+    for (const auto& [field, size] : sizes) {
+      bytes += kv::HashFieldBytes(field.size(), size);
+      if (const auto value = flat_->Find(field)) {
+        bytes -= kv::HashFieldBytes(field.size(), value->size());
+      }
+    }
+    return bytes;
+  }
+
+  Hash& ModifyFlat() {
+    Value& value = c_->keys().Modify(c_->Key(1));
+    value.type = ValueType::kHash;
+    if (!value.hash) value.hash.emplace();
+    flat_ = &*value.hash;
+    return *value.hash;
+  }
+
+  void BecomeTree() {
+    const Hash old = std::move(ModifyFlat());
+    c_->keys().Modify(c_->Key(1)) = {.type = ValueType::kLargeHash};
+    flat_ = nullptr;
+    tree_ = c_->Open(1, ValueType::kLargeHash);
+    old.ForEach([this](auto field, auto value) {
+      kv::PutMember(*tree_, field, value);
+    });
+  }
+
+  KeyContext* c_;
+  const Hash* flat_;  // exactly one of these is set
+  Collection* tree_;
+};
 
 std::optional<int64_t> SetGivenFields(KeyContext& c) {
   if (c.size() % 2 != 0) {
     c.reply().Error(WrongArity(c.name()));
     return std::nullopt;
   }
-  const Hash* const hash = ReadHashToSet(c);
-  if (hash == nullptr) return std::nullopt;
-  return SetFields(c, *hash,
-                   absl::MakeConstSpan(c.call().arguments).subspan(2));
+  std::optional<Fields> hash = Fields::Of(c, /*to_set=*/true);
+  if (!hash) return std::nullopt;
+  return hash->Set(absl::MakeConstSpan(c.call().arguments).subspan(2));
 }
 
 void RunHSet(KeyContext& c) {
@@ -74,40 +135,30 @@ void RunHMSet(KeyContext& c) {
 }
 
 void RunHSetNx(KeyContext& c) {
-  const Hash* const hash = ReadHashToSet(c);
-  if (hash == nullptr) return;
-  if (hash->Find(c[2])) return c.reply().Integer(0);
-  RunHSet(c);
+  const std::optional<Fields> hash = Fields::Of(c, /*to_set=*/true);
+  if (hash) hash->Find(c[2]) ? c.reply().Integer(0) : RunHSet(c);
 }
 
 void RunHDel(KeyContext& c) {
-  const std::string key = c.Key(1);
-  const Hash* hash = HashOf(c, c.keys().Read(key));
-  if (hash == nullptr) return;
+  std::optional<Fields> hash = Fields::Of(c);
+  if (!hash) return;
   int64_t erased = 0;
-  for (size_t n = 2; n < c.size(); ++n) {
-    if (!hash->Find(c[n])) continue;
-    Hash& changed = *c.keys().Modify(key).hash;
-    changed.Erase(c[n]);
-    hash = &changed;
-    ++erased;
-  }
-  if (erased > 0 && hash->size() == 0) c.keys().Delete(key);
+  for (size_t n = 2; n < c.size(); ++n) erased += hash->Erase(c[n]);
+  if (erased > 0 && hash->size() == 0) c.keys().Delete(c.Key(1));
   c.reply().Integer(erased);
 }
 
 void RunHIncrBy(KeyContext& c) {
   int64_t delta = 0;
   if (!c.ReadInteger(3, &delta)) return;
-  const Hash* const hash = ReadHashToSet(c);
-  if (hash == nullptr) return;
-  const std::optional<absl::string_view> old = hash->Find(c[2]);
-  const std::optional<int64_t> before = !old ? 0 : ParseInteger(*old);
+  std::optional<Fields> hash = Fields::Of(c, /*to_set=*/true);
+  if (!hash) return;
+  const std::optional<int64_t> before =
+      ParseInteger(hash->Find(c[2]).value_or("0"));
   if (!before) return c.reply().Error("ERR hash value is not an integer");
   const std::optional<int64_t> after = AddIntegers(*before, delta, c.reply());
-  if (after && SetFields(c, *hash, {c[2], absl::StrCat(*after)})) {
+  if (after && hash->Set({c[2], absl::StrCat(*after)}))
     c.reply().Integer(*after);
-  }
 }
 
 void RunHIncrByFloat(KeyContext& c) {
@@ -115,105 +166,84 @@ void RunHIncrByFloat(KeyContext& c) {
   if (!delta) return c.reply().Error(kNotAFloat);
   if (std::isinf(*delta))
     return c.reply().Error("ERR value is NaN or Infinity");
-  const Hash* const hash = ReadHashToSet(c);
-  if (hash == nullptr) return;
-  const std::optional<absl::string_view> old = hash->Find(c[2]);
-  const std::optional<long double> before = !old ? 0 : ParseFloat(*old);
+  std::optional<Fields> hash = Fields::Of(c, /*to_set=*/true);
+  if (!hash) return;
+  const std::optional<long double> before =
+      ParseFloat(hash->Find(c[2]).value_or("0"));
   if (!before) return c.reply().Error("ERR hash value is not a float");
   const std::optional<std::string> after =
       AddFloats(*before, *delta, c.reply());
-  if (after && SetFields(c, *hash, {c[2], *after})) c.reply().Bulk(*after);
+  if (after && hash->Set({c[2], *after})) c.reply().Bulk(*after);
 }
 
-void ReplyWithField(Reply& reply, std::optional<absl::string_view> value) {
-  value ? reply.Bulk(*value) : reply.Null();
-}
-
+template <bool kMany>
 void RunHGet(KeyContext& c) {
-  if (const Hash* const hash = PeekHash(c)) {
-    ReplyWithField(c.reply(), hash->Find(c[2]));
-  }
-}
-
-void RunHMGet(KeyContext& c) {
-  const Hash* const hash = PeekHash(c);
-  if (hash == nullptr) return;
-  c.reply().Array(c.size() - 2);
-  for (size_t n = 2; n < c.size(); ++n) {
-    ReplyWithField(c.reply(), hash->Find(c[n]));
+  const std::optional<Fields> hash = Fields::Of(c);
+  if (!hash) return;
+  if (kMany) c.reply().Array(c.size() - 2);
+  for (size_t n = 2; n < c.size() && !c.reply().overflowed(); ++n) {
+    const std::optional<std::string> value = hash->Find(c[n]);
+    value ? c.reply().Bulk(*value) : c.reply().Null();
   }
 }
 
 template <bool kFields, bool kValues>
 void RunHGetAll(KeyContext& c) {
-  const Hash* const hash = PeekHash(c);
-  if (hash == nullptr) return;
+  const std::optional<Fields> hash = Fields::Of(c);
+  if (!hash) return;
   Reply& reply = c.reply();
   kFields&& kValues ? reply.Map(hash->size()) : reply.Array(hash->size());
   hash->ForEach([&reply](absl::string_view field, absl::string_view value) {
     if (kFields) reply.Bulk(field);
     if (kValues) reply.Bulk(value);
+    return !reply.overflowed();
   });
 }
 
 void RunHExists(KeyContext& c) {
-  if (const Hash* const hash = PeekHash(c)) {
+  if (const auto hash = Fields::Of(c))
     c.reply().Integer(hash->Find(c[2]) ? 1 : 0);
-  }
 }
 
 void RunHLen(KeyContext& c) {
-  if (const Hash* const hash = PeekHash(c)) {
-    c.reply().Integer(static_cast<int64_t>(hash->size()));
-  }
+  if (const auto hash = Fields::Of(c)) c.reply().Count(hash->size());
 }
 
 void RunHStrLen(KeyContext& c) {
-  const Hash* const hash = PeekHash(c);
-  if (hash == nullptr) return;
-  c.reply().Integer(static_cast<int64_t>(hash->Find(c[2]).value_or("").size()));
-}
-
-// The pattern of HSCAN, or none after replying with an error.
-std::optional<absl::string_view> ParseHashScanOptions(const KeyContext& c) {
-  absl::string_view pattern = "*";
-  for (size_t n = 3; n < c.size(); n += 2) {
-    const bool has_value = n + 1 < c.size();
-    int64_t count = 0;
-    if (has_value && c.Is(n, "match")) {
-      pattern = c[n + 1];
-      continue;
-    }
-    if (has_value && c.Is(n, "count") && !c.ReadInteger(n + 1, &count)) {
-      return std::nullopt;
-    }
-    if (count < 1) {
-      c.reply().Error(kSyntaxError);
-      return std::nullopt;
-    }
+  if (const auto hash = Fields::Of(c)) {
+    c.reply().Count(hash->Find(c[2]).value_or("").size());
   }
-  return pattern;
 }
 
-// Returns the whole hash in one call.
 void RunHScan(KeyContext& c) {
-  if (uint64_t cursor = 0; !absl::SimpleAtoi(c[2], &cursor))
-    return c.reply().Error("ERR invalid cursor");
-  const Hash* const hash = PeekHash(c);
-  if (hash == nullptr) return;
-  const std::optional<absl::string_view> pattern =
-      hash->size() == 0 ? "*" : ParseHashScanOptions(c);
-  if (!pattern) return;
-  absl::StatusOr<Pattern> parsed = Pattern::Parse(*pattern);
-  if (!parsed.ok()) return c.reply().Error(parsed.status().message());
-  std::vector<absl::string_view> words;
-  hash->ForEach([&](absl::string_view field, absl::string_view value) {
-    if (parsed->Matches(field)) words.insert(words.end(), {field, value});
+  uint64_t cursor = 0;
+  if (!ReadCursor(c, &cursor)) return;
+  const std::optional<Fields> hash = Fields::Of(c);
+  if (!hash) return;
+  if (hash->tree()) return ScanCollection(c, ValueType::kLargeHash);
+  ReplyToScan(c, cursor, hash->size(), /*with_values=*/true,
+              [&hash](uint64_t, uint64_t, kv::MemberVisitor visit) -> uint64_t {
+                hash->ForEach(visit);
+                return 0;
+              });
+}
+
+void RunHRandField(KeyContext& c) {
+  const std::optional<Sample> sample = ReadSample(c, "withvalues");
+  if (!sample) return;
+  const std::optional<Fields> hash = Fields::Of(c);
+  if (!hash) return;
+  if (hash->tree())
+    return SampleCollection(c, ValueType::kLargeHash, "withvalues");
+  std::vector<std::pair<absl::string_view, absl::string_view>> all;
+  hash->ForEach([&all](absl::string_view field, absl::string_view value) {
+    all.emplace_back(field, value);
+    return true;
   });
-  c.reply().Array(2);
-  c.reply().Bulk("0");
-  c.reply().Array(words.size());
-  for (const absl::string_view word : words) c.reply().Bulk(word);
+  ReplyWithSample(c, *sample, ValueType::kHash, all.size(),
+                  [&all](uint64_t rank, kv::MemberVisitor visit) {
+                    visit(all[rank].first, all[rank].second);
+                  });
 }
 
 }  // namespace
@@ -224,11 +254,11 @@ absl::Span<const Command> HashCommands() {
       {"hset", -4, kWrite, kOneKey, RunHSet},
       {"hmset", -4, kWrite, kOneKey, RunHMSet},
       {"hsetnx", 4, kWrite, kOneKey, RunHSetNx},
-      {"hdel", -3, kWrite, kOneKey, RunHDel},
+      {"hdel", -3, kWrite | kRemoves, kOneKey, RunHDel},
       {"hincrby", 4, kWrite, kOneKey, RunHIncrBy},
       {"hincrbyfloat", 4, kWrite, kOneKey, RunHIncrByFloat},
-      {"hget", 3, kRead, kOneKey, RunHGet},
-      {"hmget", -3, kRead, kOneKey, RunHMGet},
+      {"hget", 3, kRead, kOneKey, RunHGet<false>},
+      {"hmget", -3, kRead, kOneKey, RunHGet<true>},
       {"hgetall", 2, kRead, kOneKey, RunHGetAll<true, true>},
       {"hkeys", 2, kRead, kOneKey, RunHGetAll<true, false>},
       {"hvals", 2, kRead, kOneKey, RunHGetAll<false, true>},
@@ -236,6 +266,7 @@ absl::Span<const Command> HashCommands() {
       {"hlen", 2, kRead, kOneKey, RunHLen},
       {"hstrlen", 3, kRead, kOneKey, RunHStrLen},
       {"hscan", -3, kRead, kOneKey, RunHScan},
+      {"hrandfield", -2, kRead, kOneKey, RunHRandField},
   };
   return kRows;
 }

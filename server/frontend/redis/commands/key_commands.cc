@@ -32,7 +32,68 @@ void RunExists(KeyContext& c) {
 void RunType(KeyContext& c) {
   const Value* const value = c.keys().Peek(c.Key(1));
   if (value == nullptr) return c.reply().Status("none");
-  c.reply().Status(value->hash ? "hash" : "string");
+  c.reply().Status(kv::NameOf(value->type));
+}
+
+// With its time to live. The source exists.
+void CopyKey(KeyContext& c, const std::string& from, const std::string& to) {
+  Workspace& keys = c.keys();
+  const Value& value = *keys.Read(from);
+  const kv::Millis ttl_ms = keys.ReadTtl(from).value_or(0);
+  if (!kv::IsCollection(value.type)) return keys.Put(to, value, ttl_ms);
+  keys.Put(to, {.type = value.type}, ttl_ms);
+  keys.Open(to, value.type, c.Random())
+      ->CopyFrom(*keys.Open(from, value.type, c.Random()),
+                 kv::kMaxExtendedBytes);
+  keys.EndCommand();
+}
+
+void RunCopy(KeyContext& c) {
+  bool replaces = false;
+  int64_t database = c.call().database;
+  for (size_t n = 3; n < c.size(); ++n) {
+    if (c.Is(n, "replace")) {
+      replaces = true;
+    } else if (!c.Is(n, "db") || ++n == c.size()) {
+      return c.reply().Error(kSyntaxError);
+    } else if (!c.ReadInteger(n, &database)) {
+      return;
+    } else if (const char* error = DatabaseError(database)) {
+      return c.reply().Error(error);
+    }
+  }
+  const std::string from = c.Key(1);
+  const std::string to = StoredKeyIfValid(
+      *c.pass().options, static_cast<Database>(database), c[2]);
+  if (to.empty()) {
+    if (c.CheckNewKey(2))
+      c.reply().Error("ERR that database cannot have the key");
+    return;
+  }
+  if (from == to) {
+    return c.reply().Error("ERR source and destination objects are the same");
+  }
+  if (!replaces) c.keys().Prefetch(to);
+  const bool copies = c.keys().Read(from) != nullptr &&
+                      (replaces || c.keys().Read(to) == nullptr);
+  if (copies) CopyKey(c, from, to);
+  c.reply().Integer(copies ? 1 : 0);
+}
+
+// The bytes of the key and of its value or elements.
+void RunMemory(KeyContext& c) {
+  if (!c.Is(1, "usage")) {
+    return c.reply().Error(UnknownSubcommand(c.call().arguments));
+  }
+  if (c.size() < 3) return c.reply().Error(WrongArity("memory|usage"));
+  if (c.size() != 3 && (c.size() != 5 || !c.Is(3, "samples"))) {
+    return c.reply().Error(kSyntaxError);
+  }
+  const Value* const value = c.keys().Read(c.Key(2));
+  if (value == nullptr) return c.reply().Null();
+  c.reply().Count(c[2].size() + (kv::IsCollection(value->type)
+                                     ? c.Open(2, value->type)->element_bytes()
+                                     : value->bytes()));
 }
 
 template <bool kIfMissing>
@@ -46,7 +107,7 @@ void RunRename(KeyContext& c) {
   if (value == nullptr) return c.reply().Error("ERR no such key");
   const bool moves = from != to && (!kIfMissing || keys.Read(to) == nullptr);
   if (moves) {
-    keys.Put(to, *value, keys.ReadTtl(from).value_or(0));
+    CopyKey(c, from, to);
     keys.Delete(from);
   }
   kIfMissing ? c.reply().Integer(moves ? 1 : 0) : c.reply().Ok();
@@ -147,13 +208,17 @@ void RunTime(KeyContext& c) {
 absl::Span<const Command> KeyCommands() {
   using enum Command::Flag;
   static constexpr Command kRows[] = {
-      {"del", -2, kWrite | kSplittable | kIgnoresValues, kAllKeys, RunDel},
-      {"unlink", -2, kWrite | kSplittable | kIgnoresValues, kAllKeys, RunDel},
+      {"del", -2, kWrite | kRemoves | kSplittable | kIgnoresValues, kAllKeys,
+       RunDel},
+      {"unlink", -2, kWrite | kRemoves | kSplittable | kIgnoresValues, kAllKeys,
+       RunDel},
       {"exists", -2, kRead | kSplittable | kIgnoresValues, kAllKeys, RunExists},
       {"touch", -2, kRead | kSplittable | kIgnoresValues, kAllKeys, RunExists},
       {"type", 2, kRead, kOneKey, RunType},
       {"rename", 3, kWrite, {1, 2, 1}, RunRename<false>},
       {"renamenx", 3, kWrite, {1, 2, 1}, RunRename<true>},
+      {"copy", -3, kWrite, {2, 2, 1}, RunCopy},
+      {"memory", -2, kRead, {}, RunMemory},
       {"expire", -3, kWrite, kOneKey, RunExpire<kSeconds>},
       {"pexpire", -3, kWrite, kOneKey, RunExpire<kMilliseconds>},
       {"expireat", -3, kWrite, kOneKey, RunExpire<kDateInSeconds>},

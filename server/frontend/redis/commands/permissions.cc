@@ -6,20 +6,15 @@ std::string CheckKeyPermissions(const Backend& backend,
                                 const Identity& identity,
                                 const Command& command, Database database,
                                 const Arguments& arguments) {
-  const Command::KeyPositions& keys = command.keys;
-  if (keys.first == 0 || !command.Has(Command::kRead | Command::kWrite)) {
-    return "";
-  }
-  const int last = keys.last < 0
-                       ? static_cast<int>(arguments.size()) + keys.last
-                       : keys.last;
-  for (int n = keys.first; n <= last; n += keys.step) {
-    std::string error =
+  std::string error;
+  if (!command.Has(Command::kRead | Command::kWrite)) return error;
+  command.ForEachKey(arguments.size(), [&](size_t n) {
+    if (!error.empty()) return;
+    error =
         CheckPermission(backend, identity, StoredKey(database, arguments[n]),
                         command.Has(Command::kWrite));
-    if (!error.empty()) return error;
-  }
-  return "";
+  });
+  return error;
 }
 
 }  // namespace kv739::redis

@@ -148,7 +148,7 @@ class ScanCall : public DatabaseWalk {
     for (const kv::ScanPage::Entry& entry : entries) {
       const absl::string_view key =
           absl::string_view(entry.key).substr(key_start_);
-      const char* const type = entry.is_hash() ? "hash" : "string";
+      const char* const type = kv::NameOf(entry.type);
       if ((!scan_.type || absl::EqualsIgnoreCase(*scan_.type, type)) &&
           pattern_.Matches(key)) {
         keys_.Bulk(key);

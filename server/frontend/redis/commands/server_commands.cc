@@ -19,6 +19,8 @@
 #include "server/frontend/redis/commands/services.h"
 #include "server/frontend/redis/commands/subcommand.h"
 #include "server/frontend/redis/commands/version.h"
+#include "server/frontend/redis/messages/broker.h"
+#include "server/frontend/redis/queues/blocked_clients.h"
 #include "server/metrics/resources.h"
 
 namespace kv739::redis {
@@ -93,6 +95,53 @@ void AddCpuInfo(InfoText& info) {
   info.Add("used_cpu_user", seconds(usage.ru_utime));
 }
 
+// The last known counts. Asking for them starts a new count, once a minute.
+void AddKeyspaceInfo(const LocalContext& context, InfoText& info) {
+  Services& services = context.services;
+  const server::Caller& caller =
+      context.client.identity->sender.requester.caller;
+  if (caller != nullptr && !caller->May(Role::kReader, "")) return;
+  const absl::Duration now = services.backend->MonotonicTime();
+  if (now - services.counted_at >= absl::Minutes(1)) {
+    services.counted_at = now;
+    CountAllDatabases(&services, context.client.identity);
+  }
+  for (size_t n = 0; n < kDatabases; ++n) {
+    const auto [keys, expiring] = services.key_counts[n];
+    if (keys == 0) continue;
+    info.Add(absl::StrCat("db", n),
+             absl::StrCat("keys=", keys, ",expires=", expiring, ",avg_ttl=0"));
+  }
+}
+
+// A write is acknowledged when a majority of its group has it.
+void WaitCommand(const LocalContext& context) {
+  const std::optional<int64_t> timeout = ParseInteger(context.arguments[2]);
+  if (!ParseInteger(context.arguments[1]))
+    return context.reply.Error(kNotAnInteger);
+  if (timeout.value_or(-1) < 0) {
+    return context.reply.Error(
+        timeout ? "ERR timeout is negative"
+                : "ERR timeout is not an integer or out of range");
+  }
+  size_t members = 1;
+  if (const server::Access::GetMap& get = context.services.options.map) {
+    const std::shared_ptr<const kv::ClusterMap> map = get();
+    members = SIZE_MAX;
+    for (const kv::GroupInfo& group : map->groups) {
+      members = std::min(members, group.members.size());
+    }
+  }
+  context.reply.Count(members / 2);
+}
+
+void RoleCommand(const LocalContext& context) {
+  context.reply.Array(3);
+  context.reply.Bulk("master");
+  context.reply.Integer(0);
+  context.reply.Array(0);
+}
+
 void InfoCommand(const LocalContext& context) {
   const Services& services = context.services;
   InfoText info(context.arguments);
@@ -100,7 +149,7 @@ void InfoCommand(const LocalContext& context) {
   if (info.Begin("Clients")) {
     info.Add("connected_clients", services.clients.size());
     info.Add("maxclients", services.max_connections);
-    info.Add("blocked_clients", 0);
+    info.Add("blocked_clients", services.blocked->size());
   }
   if (info.Begin("Memory")) AddMemoryInfo(info);
   if (info.Begin("Persistence")) {
@@ -114,8 +163,10 @@ void InfoCommand(const LocalContext& context) {
     info.Add("total_connections_received", services.total_connections);
     info.Add("total_commands_processed", services.total_commands);
     info.Add("evicted_keys", 0);
-    info.Add("pubsub_channels", 0);
-    info.Add("pubsub_patterns", 0);
+    info.Add("pubsub_channels",
+             services.broker->subscriptions().channel_count());
+    info.Add("pubsub_patterns",
+             services.broker->subscriptions().pattern_count());
   }
   if (info.Begin("Replication")) {
     info.Add("role", "master");
@@ -125,7 +176,7 @@ void InfoCommand(const LocalContext& context) {
   info.Begin("Modules");
   info.Begin("Errorstats");
   if (info.Begin("Cluster")) info.Add("cluster_enabled", 0);
-  info.Begin("Keyspace");  // counting would take requests to all groups
+  if (info.Begin("Keyspace")) AddKeyspaceInfo(context, info);
   context.reply.Text(info.text());
 }
 
@@ -171,7 +222,9 @@ void ConfigCommand(const LocalContext& context) {
 }  // namespace
 
 absl::Span<const Command> ServerCommands() {
-  static constexpr std::array<Command, 3> kRows = {{
+  static constexpr std::array<Command, 5> kRows = {{
+      {.name = "wait", .arity = 3, .local = WaitCommand},
+      {.name = "role", .arity = 1, .local = RoleCommand},
       {.name = "info", .arity = -1, .local = InfoCommand},
       {.name = "config",
        .arity = -2,

@@ -4,10 +4,12 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_COMMANDS_SERVICES_H_
 #define KV739_SERVER_FRONTEND_REDIS_COMMANDS_SERVICES_H_
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -18,9 +20,12 @@
 
 namespace kv739::redis {
 
-class Executor;       // engine/executor.h
-class ScriptStore;    // commands/script_store.h
-class ScanPositions;  // commands/scan_positions.h
+class Executor;        // engine/executor.h
+class ScriptStore;     // commands/script_store.h
+class ScanPositions;   // commands/scan_positions.h
+class BlockedClients;  // queues/blocked_clients.h
+class HandOvers;       // queues/hand_overs.h
+class Broker;          // messages/broker.h
 
 struct ClientState {
   uint64_t id = 0;
@@ -35,8 +40,13 @@ struct ClientState {
   std::string name;
   std::string library_name;
   std::string library_version;
+  // Of subscriptions.
+  std::set<std::string> channels;
+  std::set<std::string> patterns;
   const char* last_command = "NULL";
   bool closing = false;  // the connection ends after the current reply
+
+  size_t subscriptions() const { return channels.size() + patterns.size(); }
 };
 
 struct Services {
@@ -44,7 +54,11 @@ struct Services {
   Executor* executor = nullptr;
   ScriptStore* scripts = nullptr;
   ScanPositions* scan_positions = nullptr;
+  BlockedClients* blocked = nullptr;
+  HandOvers* hand_overs = nullptr;
+  Broker* broker = nullptr;
   EngineOptions options;
+  uint64_t random = 0;       // for NextRandom()
   bool allow_flush = false;  // of database 0, and FLUSHALL
   uint16_t port = 0;
   uint32_t max_connections = 0;
@@ -57,6 +71,14 @@ struct Services {
   std::map<uint64_t, const ClientState*> clients;  // by id
   uint64_t total_connections = 0;
   uint64_t total_commands = 0;
+
+  // For INFO: the last counts, and when counting last began.
+  struct KeyCount {
+    uint64_t keys = 0;
+    uint64_t expiring = 0;
+  };
+  std::array<KeyCount, kDatabases> key_counts = {};
+  absl::Duration counted_at = -absl::InfiniteDuration();
 };
 
 }  // namespace kv739::redis

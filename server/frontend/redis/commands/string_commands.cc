@@ -151,7 +151,9 @@ void RunMGet(KeyContext& c) {
   for (size_t n = 1; n < c.size(); ++n) {
     const Value* const value = c.keys().Peek(c.Key(n));
     ReplyWithString(c.reply(),
-                    value != nullptr && value->hash ? nullptr : value);
+                    value != nullptr && value->type != kv::ValueType::kBytes
+                        ? nullptr
+                        : value);
   }
 }
 
@@ -253,7 +255,7 @@ absl::Span<const Command> StringCommands() {
       {"setex", 4, kWrite, kOneKey, RunSetEx},
       {"psetex", 4, kWrite, kOneKey, RunPSetEx},
       {"getset", 3, kWrite, kOneKey, RunGetSet},
-      {"getdel", 2, kWrite, kOneKey, RunGetDel},
+      {"getdel", 2, kWrite | kRemoves, kOneKey, RunGetDel},
       {"getex", -2, kWrite, kOneKey, RunGetEx},
       {"mget", -2, kRead | kSplittable, kAllKeys, RunMGet},
       {"mset", -3, kWrite, {1, -1, 2}, RunMSet},

@@ -36,6 +36,13 @@ absl::string_view ErrorCodeOf(const kv::Result& failure) {
 
 }  // namespace
 
+std::string CredentialsOf(const Identity& identity) {
+  const server::Caller& caller = identity.sender.requester.caller;
+  if (caller == nullptr) return "";
+  return caller->token.empty() ? absl::StrCat("c", caller->certificate)
+                               : absl::StrCat("t", caller->token);
+}
+
 bool IsOutage(const kv::Result& failure) {
   using enum kv::Code;
   if (IsFullDisk(failure)) return false;
@@ -58,7 +65,7 @@ std::string CheckPermission(const Backend& backend, const Identity& identity,
   if (identity.sender.free) return "";
   kv::Request request;
   request.action = writes ? kv::Action::kPut : kv::Action::kGet;
-  request.key = std::string(stored_key);
+  request.key = std::string(stored_key.substr(0, kv::kMaxKeyBytes));
   const std::optional<kv::Result> rejection =
       backend.dispatcher().Authorize(identity.sender, request);
   return rejection ? DescribeFailure(*rejection) : "";

@@ -7,6 +7,7 @@
 #define KV739_SERVER_FRONTEND_REDIS_ENGINE_BACKEND_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -14,7 +15,9 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "kv/base/types.h"
+#include "kv/collection/collection.h"
 #include "kv/request/request.h"
+#include "kv/request/transaction.h"
 #include "server/frontend/redis/protocol/reply.h"
 #include "server/request/dispatcher.h"
 
@@ -35,7 +38,24 @@ struct EngineOptions {
   // Of one command: for the values that it holds, and again for its reply.
   size_t max_command_bytes = kMaxReplyBytes;
   size_t read_memory = 128 << 20;   // of all commands; see ReadBudget
-  server::Access::GetMap map = {};  // for namespaces; any thread
+  server::Access::GetMap map = {};  // any thread; none: as the newest cluster
+  size_t page_bytes = kv::kPageBytes;
+  bool holds_popped = true;  // until a blocked client has received it
+  bool exec_error_array = false;
+  uint64_t server_id = 0;  // random, with its lowest byte 0
+  // The subscribers of a channel on this server. Any thread.
+  std::function<uint64_t(absl::string_view)> count_receivers = {};
+
+  bool HasCollections() const {
+    return !map || map()->feature_level >= kv::kCollectionLevel;
+  }
+  // Of one command, EXEC or script.
+  size_t max_keys() const {
+    return HasCollections() ? 16384 : kv::kMaxTransactionSteps;
+  }
+  size_t max_written_bytes() const {
+    return HasCollections() ? kv::kMaxExtendedBytes : kv::kMaxTransactionBytes;
+  }
 };
 
 class Backend {
@@ -60,6 +80,9 @@ class Backend {
 // thread. The read then fails as overloaded, with this message.
 inline constexpr absl::string_view kResultDropped =
     "too many large values are being read; retry later";
+
+// Tells callers apart whose requests cannot share a transaction.
+std::string CredentialsOf(const Identity& identity);
 
 // The cluster did not serve the request in time, whatever it asked for.
 bool IsOutage(const kv::Result& failure);

@@ -13,6 +13,7 @@ namespace {
 // a transaction, so that the last job seldom exceeds those.
 constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
 constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
+constexpr size_t kBatchMissingKeys = 2048;  // with pages
 constexpr size_t kBatchReplyBytes = 4 << 20;
 // Then other connections get their turn on the thread for scripts.
 constexpr absl::Duration kBatchScriptTime = absl::Milliseconds(100);
@@ -34,6 +35,7 @@ bool WatchedKeysHold(const Job& job, Workspace& keys) {
 
 // A replay has no limits: its transaction has already taken effect.
 void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
+  pass->job = &job;
   if (job.reply) return reply->Encoded(*job.reply);
   if (!WatchedKeysHold(job, *pass->keys)) return reply->NullArray();
   if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
@@ -55,8 +57,7 @@ void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
       reply->Encoded(call.reply);
       continue;
     }
-    KeyContext context(pass, job.identity.get(), &call, reply);
-    call.handler(context);
+    KeyContext(pass, job.identity.get(), &call, reply).Run();
   }
 }
 
@@ -73,7 +74,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     keys.BeginJob();
     RunJob(job, /*has_limits=*/true, pass, &reply);
     if (keys.ExceedsLimits() || keys.needs_commit()) {
-      evaluation.abort = EncodeError(TooLargeForTransaction());
+      evaluation.abort = EncodeError(TooLargeForTransaction(*pass->options));
       evaluation.may_run_alone = true;
     } else if (!pass->abort.empty()) {
       evaluation.abort = EncodeError(pass->abort);
@@ -83,7 +84,8 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     }
     if (evaluation.abort) break;
     reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();
-    if (keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
+    if (pass->rest || keys.missing().size() >= kBatchMissingKeys ||
+        keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
         keys.written_bytes() >= kBatchWrittenBytes ||
         ScriptClock(*pass) >= end) {
       break;
@@ -107,10 +109,10 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
   return replies;
 }
 
-std::string TooLargeForTransaction() {
+std::string TooLargeForTransaction(const EngineOptions& options) {
   return absl::StrCat("ERR one command, EXEC or script may use at most ",
-                      kv::kMaxTransactionSteps, " keys and write at most ",
-                      kv::kMaxTransactionBytes >> 20,
+                      options.max_keys(), " keys and write at most ",
+                      options.max_written_bytes() >> 20,
                       " MiB; nothing was written, split it into smaller ones");
 }
 

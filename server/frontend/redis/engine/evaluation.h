@@ -33,7 +33,7 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
                                                size_t max_bytes, Pass* pass);
 
 // The error for a job that exceeds the limits of a transaction.
-std::string TooLargeForTransaction();
+std::string TooLargeForTransaction(const EngineOptions& options);
 
 }  // namespace kv739::redis
 

@@ -7,8 +7,10 @@
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
+#include "server/base/notification.h"
 #include "server/frontend/redis/engine/evaluation.h"
 #include "server/frontend/redis/engine/requests.h"
 
@@ -17,10 +19,8 @@ namespace {
 
 // Fewer jobs would conflict on so few keys just as often.
 constexpr size_t kFewComparisons = 4;
-// A server that commits on a key without a break always wins against other
-// servers. So its queue pauses after this many turns, for two commit times.
-constexpr size_t kTurnsBeforePause = 8;
-constexpr absl::Duration kLongestPause = absl::Milliseconds(50);
+// Until then, a batch that gets the keys which it asks for gets more time.
+constexpr size_t kFewConflicts = 2;
 // Enough for the results of any transaction, if no value is repeated.
 constexpr size_t kUnreservedReplyBytes = 2 * kv::kMaxTransactionResultBytes;
 
@@ -29,13 +29,6 @@ bool AnyCall(absl::Span<const Job> jobs, Predicate holds) {
   return absl::c_any_of(jobs, [&holds](const Job& job) {
     return !job.reply && absl::c_any_of(job.calls, holds);
   });
-}
-
-std::string CredentialsOf(const Identity& identity) {
-  const server::Caller& caller = identity.sender.requester.caller;
-  if (caller == nullptr) return "";
-  return caller->token.empty() ? absl::StrCat("c", caller->certificate)
-                               : absl::StrCat("t", caller->token);
 }
 
 // A deferred step has met a value that it cannot change or return.
@@ -69,6 +62,7 @@ struct Executor::Batch {
   void Halve() {
     count = (count + 1) / 2;
     halved = true;
+    known_keys.clear();
   }
   void ForgetReads() {
     workspace.reset();
@@ -77,6 +71,13 @@ struct Executor::Batch {
     fetched_bytes = 0;
     atomic = true;
     guessed.clear();
+    if (reservation) std::exchange(reservation, nullptr)->Release();
+  }
+  void ExtendDeadline(absl::Duration deadline) {
+    for (Job& job : jobs) job.deadline = std::max(job.deadline, deadline);
+  }
+  bool MayWrite() const {
+    return AnyCall(current(), [](const Call& call) { return call.may_write; });
   }
 
   std::vector<Job> jobs;
@@ -84,8 +85,14 @@ struct Executor::Batch {
   bool halved = false;
   bool may_defer = true;
   absl::string_view obstacle = "it could not be executed";  // for a timeout
-  std::optional<QueueKey> queue;  // in which it has its turn
-  absl::Duration commit_time;
+  std::unique_ptr<Turn> turn;
+
+  std::shared_ptr<Reservation> reservation;
+  uint64_t since_unix_ms = 0;  // of its first one
+  size_t conflicts = 0;
+  // After a conflict: where it was, and the keys to fetch in the first read.
+  std::string contended_key;
+  std::vector<std::string> known_keys;
 
   KeyStates fetched;
   bool atomic = true;  // `fetched` is of one instant
@@ -100,6 +107,7 @@ struct Executor::Batch {
   std::optional<Workspace> workspace;
   Pass pass;
   Evaluation evaluation;
+  std::optional<FetchedKeys> interruption;  // a script's read that has failed
   size_t comparisons = 0;
 };
 
@@ -108,7 +116,8 @@ Executor::Executor(Backend* backend, ScriptPool* pool,
     : backend_(backend),
       pool_(pool),
       options_(options),
-      budget_(backend, options.read_memory) {}
+      budget_(backend, options.read_memory),
+      last_holder_(options.server_id) {}
 
 Executor::~Executor() = default;
 
@@ -151,16 +160,46 @@ void Executor::Evaluate(BatchPtr batch) {
     batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
     return OnEvaluated(std::move(batch));
   }
+  // Others need not wait for a batch that waits for a thread.
+  if (batch->reservation) {
+    batch->reservation->set_idle(true);
+    batch->reservation->KeepAlive();
+  }
   pool_->Post([this, batch = std::move(batch)](ScriptRunner& runner) mutable {
     const bool late = backend_->MonotonicTime() >= batch->deadline();
-    batch->pass.runner = &runner;
-    if (!late) {
-      batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
-    }
+    if (!late) RunScripts(*batch, runner);
     backend_->Post([this, late, batch = std::move(batch)]() mutable {
-      late ? Start(std::move(batch)) : OnEvaluated(std::move(batch));
+      if (late) return Start(std::move(batch));
+      if (!batch->interruption) return OnEvaluated(std::move(batch));
+      FetchedKeys failed = *std::exchange(batch->interruption, {});
+      OnFetched(std::move(batch), std::move(failed));
     });
   });
+}
+
+// On a thread of the pool. The listener's thread has the batch while this one
+// waits for a read, which must not wait for a batch that needs a thread.
+void Executor::RunScripts(Batch& batch, ScriptRunner& runner) {
+  if (batch.reservation) batch.reservation->set_idle(false);
+  batch.pass.runner = &runner;
+  batch.workspace->SetLoader([this, &batch, &runner] {
+    if (batch.interruption) return false;
+    const auto done = std::make_shared<server::Notification>();
+    backend_->Post([this, &batch, done] {
+      Read(batch, batch.workspace->missing(), /*may_wait=*/false,
+           [this, &batch, done](FetchedKeys fetched) {
+             if (!Keep(batch, fetched)) batch.interruption = std::move(fetched);
+             done->Notify();
+           });
+      if (batch.reservation) batch.reservation->KeepAlive();
+    });
+    if (!runner.Await(*done)) {
+      batch.interruption = {kv::Failure(kv::Code::kClosed, "stopping")};
+    }
+    return !batch.interruption;
+  });
+  batch.evaluation = redis::Evaluate(batch.current(), &batch.pass);
+  batch.workspace->SetLoader(nullptr);
 }
 
 void Executor::OnEvaluated(BatchPtr batch) {
@@ -174,11 +213,14 @@ void Executor::OnEvaluated(BatchPtr batch) {
     batch->ForgetReads();
     return Evaluate(std::move(batch));
   }
-  if (evaluation.may_run_alone || (evaluation.abort && !is_void)) {
+  // An error counts only if the job has seen its real keys.
+  if (evaluation.abort &&
+      (!is_void || batch->workspace->HasTooManyKeys() ||
+       (evaluation.may_run_alone && !evaluation.replies.empty()))) {
     return Abort(std::move(batch));
   }
   batch->count = evaluation.replies.size() + (evaluation.abort ? 1 : 0);
-  if (is_void) return Fetch(std::move(batch));
+  if (is_void || !batch->known_keys.empty()) return Fetch(std::move(batch));
   if (batch->pass.needs_runner) return Start(std::move(batch));
   const size_t bytes =
       batch->part_bytes + batch->fetched_bytes + evaluation.reply_bytes;
@@ -196,24 +238,20 @@ void Executor::Abort(BatchPtr batch) {
   }
   batch->count = std::max<size_t>(before, 1);
   // A script may have used up their time.
-  const absl::Duration deadline = backend_->MonotonicTime() + options_.timeout;
-  for (Job& job : batch->jobs) job.deadline = deadline;
+  batch->ExtendDeadline(backend_->MonotonicTime() + options_.timeout);
   Evaluate(std::move(batch));
 }
 
 void Executor::Fetch(BatchPtr batch) {
   std::vector<std::string> keys = batch->workspace->missing();
-  if (!batch->queue && AnyCall(batch->current(), [](const Call& call) {
-        return call.may_write;
-      })) {
-    QueueKey key(CredentialsOf(*batch->identity()), keys.front());
-    const auto [queue, is_free] = queues_.try_emplace(key);
-    if (!is_free) {
-      KV739_PROBE(redis_batch_queues_for_a_key);
-      queue->second.waiting.push_back(std::move(batch->jobs));
-      return budget_.Release(&batch->memory);
-    }
-    batch->queue = std::move(key);
+  if (!batch->known_keys.empty()) {
+    absl::c_move(std::exchange(batch->known_keys, {}),
+                 std::back_inserter(keys));
+    absl::c_sort(keys);
+    keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+  }
+  if (batch->fetched.empty() && batch->MayWrite() && !TakeTurn(*batch, keys)) {
+    return budget_.Release(&batch->memory);
   }
   if (MayGuess(*batch)) {
     batch->workspace.reset();
@@ -223,21 +261,112 @@ void Executor::Fetch(BatchPtr batch) {
     return Evaluate(std::move(batch));
   }
   Batch& state = *batch;
-  absl::AnyInvocable<bool(size_t)> may_hold;
-  if (AnyCall(state.current(),
+  Read(state, std::move(keys), /*may_wait=*/true,
+       [this, batch = std::move(batch)](FetchedKeys fetched) mutable {
+         OnFetched(std::move(batch), std::move(fetched));
+       });
+}
+
+bool Executor::TakeTurn(Batch& batch, const std::vector<std::string>& keys) {
+  QueueKey wanted(CredentialsOf(*batch.identity()), "");
+  if (batch.turn == nullptr) {
+    for (const std::string& key : keys) {
+      wanted.second = key;
+      const auto other = turns_.find(wanted);
+      if (other == turns_.end()) continue;
+      KV739_PROBE(redis_batch_queues_for_a_key);
+      other->second->waiting.push_back(std::move(batch.jobs));
+      return false;
+    }
+    batch.turn = std::make_unique<Turn>();
+  }
+  for (const std::string& key : keys) {
+    wanted.second = key;
+    if (turns_.emplace(wanted, batch.turn.get()).second) {
+      batch.turn->keys.push_back(wanted);
+    }
+  }
+  return true;
+}
+
+void Executor::Read(Batch& batch, std::vector<std::string> keys, bool may_wait,
+                    absl::AnyInvocable<void(FetchedKeys)> done) {
+  // Those who poll for a lock only read.
+  const bool reserves = batch.conflicts > 0 ||
+                        (batch.MayWrite() && !batch.workspace->may_guess());
+  if (reserves && !batch.reservation && options_.HasCollections()) {
+    if (batch.since_unix_ms == 0) {
+      batch.since_unix_ms = absl::ToUnixMillis(backend_->WallTime());
+    }
+    batch.reservation = std::make_shared<Reservation>(
+        backend_, options_, batch.identity(),
+        kv::Extension{.holder = ++last_holder_,
+                      .since_unix_ms = batch.since_unix_ms});
+  }
+  KeyFetch fetch{.identity = batch.identity(),
+                 .deadline = batch.deadline(),
+                 .roots = &batch.fetched,
+                 .reservation = batch.reservation};
+  if (may_wait && batch.reservation && batch.reservation->empty()) {
+    // At first, the groups are asked at the same time.
+    const raft::GroupId group = batch.reservation->GroupOf(keys.front());
+    const bool is_one_group = absl::c_all_of(keys, [&](const std::string& key) {
+      return batch.reservation->GroupOf(key) == group;
+    });
+    fetch.waits_at = is_one_group ? keys.front() : batch.contended_key;
+  }
+  fetch.keys = std::move(keys);
+  if (AnyCall(batch.current(),
               [](const Call& call) { return call.needs_values; })) {
-    may_hold = [this, &state, before = state.fetched_bytes](size_t bytes) {
-      state.fetched_bytes = before + bytes;
-      return state.fetched_bytes <= options_.max_command_bytes &&
-             budget_.TryReserve(&state.memory,
-                                state.part_bytes + state.fetched_bytes);
+    fetch.may_hold = [this, &batch,
+                      before = batch.fetched_bytes](size_t bytes) {
+      batch.fetched_bytes = before + bytes;
+      return batch.fetched_bytes <= options_.max_command_bytes &&
+             budget_.TryReserve(&batch.memory,
+                                batch.part_bytes + batch.fetched_bytes);
     };
   }
-  FetchKeys(backend_, state.identity(), std::move(keys), state.deadline(),
-            std::move(may_hold),
-            [this, batch = std::move(batch)](FetchedKeys fetched) mutable {
-              OnFetched(std::move(batch), std::move(fetched));
-            });
+  FetchKeys(backend_, std::move(fetch), std::move(done));
+}
+
+bool Executor::Keep(Batch& batch, FetchedKeys& fetched) {
+  if (!fetched.failure.ok() || fetched.stopped || !fetched.conflict.empty()) {
+    return false;
+  }
+  // Pages are of the instant at which their root was read.
+  const bool only_pages = absl::c_all_of(fetched.states, [](const auto& one) {
+    return kv::RootOfPage(one.first).has_value();
+  });
+  batch.atomic =
+      batch.atomic &&
+      (!batch.reservation || KV739_PLANTED(Y4_reserved_read_is_trusted)) &&
+      (only_pages || (fetched.atomic && batch.fetched.empty()));
+  if (batch.conflicts < kFewConflicts && !batch.fetched.empty()) {
+    batch.ExtendDeadline(backend_->MonotonicTime() + options_.timeout / 2);
+  }
+  batch.fetched.merge(fetched.states);
+  return true;
+}
+
+// The next attempt reserves all keys that this one has met, in one read.
+void Executor::OnConflict(BatchPtr batch, const std::string& key) {
+  KV739_PROBE(redis_commit_conflicts);
+  ++batch->conflicts;
+  batch->contended_key = key;
+  batch->obstacle = "other clients kept changing its keys";
+  if (options_.HasCollections()) {
+    std::vector<std::string>& keys = batch->known_keys;
+    keys = batch->workspace->missing();
+    for (const auto& [known, state] : batch->fetched) keys.push_back(known);
+    std::erase_if(keys, [](const std::string& known) {
+      return kv::RootOfPage(known).has_value();
+    });
+    if (keys.size() > options_.max_keys()) keys.clear();
+  } else if (batch->comparisons > kFewComparisons) {
+    batch->Halve();
+  }
+  batch->ForgetReads();
+  Start(std::move(batch));
 }
 
 Executor::KeyBits::reference Executor::Existed(absl::string_view key) {
@@ -245,7 +374,7 @@ Executor::KeyBits::reference Executor::Existed(absl::string_view key) {
 }
 
 bool Executor::MayGuess(const Batch& batch) {
-  return batch.may_guess && batch.fetched.empty() &&
+  return batch.may_guess && batch.conflicts == 0 && batch.fetched.empty() &&
          batch.workspace->may_guess() &&
          absl::c_none_of(
              batch.workspace->missing(),
@@ -270,6 +399,9 @@ void Executor::OnFetched(BatchPtr batch, FetchedKeys fetched) {
   if (batch->fetched_bytes > options_.max_command_bytes) {
     return OnFailure(std::move(batch), TooMuchData(options_.max_command_bytes));
   }
+  if (!fetched.conflict.empty()) {
+    return OnConflict(std::move(batch), fetched.conflict);
+  }
   if (fetched.stopped) {
     const size_t bytes = batch->part_bytes + batch->fetched_bytes;
     return WaitForMemory(std::move(batch), bytes);
@@ -279,9 +411,7 @@ void Executor::OnFetched(BatchPtr batch, FetchedKeys fetched) {
       Existed(key) = state.value.has_value();
     }
   }
-  batch->workspace.reset();
-  batch->atomic = fetched.atomic && batch->fetched.empty();
-  batch->fetched.merge(fetched.states);
+  Keep(*batch, fetched);
   Start(std::move(batch));
 }
 
@@ -309,14 +439,28 @@ void Executor::Commit(BatchPtr batch) {
     transaction.branches[kv::kElse].push_back({kv::Action::kGet, key});
   }
   const Batch& state = *batch;
-  RunTransaction(
-      backend_, *state.identity(), std::move(transaction),
-      state.workspace->has_deferred(), state.deadline(),
-      [this, batch = std::move(batch),
-       start = backend_->MonotonicTime()](TransactionOutcome outcome) mutable {
-        batch->commit_time = backend_->MonotonicTime() - start;
-        OnCommitted(std::move(batch), std::move(outcome));
+  std::optional<kv::Extension> extension;
+  if (state.reservation) extension = state.reservation->End();
+  if (extension) extension->only_removes = !state.pass.adds;
+  // A pop whose outcome is unknown would lose its element.
+  const bool pops =
+      transaction.Writes() && AnyCall(state.current(), [](const Call& call) {
+        return call.attempt != nullptr && call.attempt->awaited.empty() &&
+               call.may_write;
       });
+  const absl::Duration deadline =
+      pops ? backend_->MonotonicTime() + absl::Hours(1) : state.deadline();
+  std::string first_key = extension ? transaction.first_key() : "";
+  RunTransaction(backend_, *state.identity(), std::move(transaction),
+                 state.workspace->has_deferred(), extension, deadline,
+                 [this, batch = std::move(batch), key = std::move(first_key)](
+                     TransactionOutcome outcome) mutable {
+                   if (batch->reservation) {
+                     if (outcome.failure.ok()) batch->reservation->OnEnded(key);
+                     std::exchange(batch->reservation, nullptr)->Release();
+                   }
+                   OnCommitted(std::move(batch), std::move(outcome));
+                 });
 }
 
 void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
@@ -337,17 +481,12 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
       (code != kv::Code::kValueTooLarge || batch->count == 1)) {
     KV739_PROBE(redis_log_rejects_a_deferred_step);
     batch->may_defer = false;
+    batch->ForgetReads();
     return Start(std::move(batch));
   }
   if (code != kv::Code::kOk)
     return OnFailure(std::move(batch), outcome.failure);
-  if (!outcome.result.succeeded) {
-    if (batch->comparisons > kFewComparisons) batch->Halve();
-    KV739_PROBE(redis_commit_conflicts);
-    batch->obstacle = "other clients kept changing its keys";
-    batch->ForgetReads();
-    return Start(std::move(batch));
-  }
+  if (!outcome.result.succeeded) return OnConflict(std::move(batch), "");
   if (deferred) {
     batch->workspace->AddResults(std::move(outcome.result.results),
                                  &batch->fetched);
@@ -368,8 +507,7 @@ void Executor::ReplyFromResults(BatchPtr batch) {
   if (auto replies = Replay(batch->current(), max_bytes, &batch->pass)) {
     return Finish(std::move(batch), *std::move(replies));
   }
-  if (!AnyCall(batch->current(),
-               [](const Call& call) { return call.may_write; })) {
+  if (!batch->MayWrite()) {
     batch->may_defer = false;
     return WaitForMemory(std::move(batch), SIZE_MAX);
   }
@@ -399,6 +537,7 @@ void Executor::OnFailure(BatchPtr batch, const kv::Result& failure) {
   }
   if (IsOutage(failure)) return GiveUp(std::move(batch), failure);
   if (batch->count == 1) {
+    batch->pass.rest.reset();
     return Finish(std::move(batch), {EncodeError(DescribeFailure(failure))});
   }
   // Find the job that is at fault.
@@ -439,6 +578,10 @@ void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
 }
 
 void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
+  if (batch->pass.rest) {
+    replies.pop_back();
+    batch->jobs[replies.size()].calls[0] = *std::move(batch->pass.rest);
+  }
   if (!batch->pass.unknown_command.empty()) {
     batch->jobs.front().owner->OnUnknownCommand(batch->pass.unknown_command);
   }
@@ -471,6 +614,7 @@ void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
 // The turn ends last, so that the next one includes what these steps submit.
 void Executor::Continue(BatchPtr batch,
                         std::vector<std::shared_ptr<JobOwner>> owners) {
+  if (batch->reservation) batch->reservation->Release();
   if (!batch->jobs.empty()) {
     auto rest = std::make_unique<Batch>(
         std::move(batch->jobs),
@@ -481,24 +625,13 @@ void Executor::Continue(BatchPtr batch,
   }
   budget_.Release(&batch->memory);
   for (const auto& owner : std::exchange(owners, {})) owner->OnProgress();
-  if (batch->queue) EndTurn(*batch->queue, batch->commit_time);
+  if (batch->turn) EndTurn(*batch->turn);
 }
 
-void Executor::EndTurn(const QueueKey& key, absl::Duration commit_time) {
-  KeyQueue& queue = queues_.at(key);
-  if (queue.waiting.empty()) {
-    queues_.erase(key);
-  } else if (commit_time == absl::ZeroDuration() ||
-             ++queue.turns % kTurnsBeforePause != 0) {
-    StartTurn(key);
-  } else {
-    backend_->After(std::min(2 * commit_time, kLongestPause),
-                    [this, key] { StartTurn(key); });
-  }
-}
-
-void Executor::StartTurn(const QueueKey& key) {
-  std::deque<std::vector<Job>>& waiting = queues_.at(key).waiting;
+void Executor::EndTurn(Turn& turn) {
+  for (const QueueKey& key : turn.keys) turns_.erase(key);
+  std::deque<std::vector<Job>>& waiting = turn.waiting;
+  if (waiting.empty()) return;
   std::vector<Job> jobs;
   while (
       !waiting.empty() &&
@@ -507,7 +640,7 @@ void Executor::StartTurn(const QueueKey& key) {
     waiting.pop_front();
   }
   auto batch = std::make_unique<Batch>(std::move(jobs));
-  batch->queue = key;
+  batch->turn = std::make_unique<Turn>(Turn{.waiting = std::move(waiting)});
   Start(std::move(batch));
 }
 

@@ -1,10 +1,11 @@
 // Runs the jobs of a connection as one transaction, or as few as possible: it
 // evaluates them, fetches the keys that they decide by, and commits on the
-// versions of those. After a conflict it starts again with half of the jobs.
+// versions of those. Jobs that may write reserve the keys that they fetch, so
+// they seldom have to start again.
 //
-// Jobs that read a key and then write wait in a queue for that key. All that
-// wait there, from any connections with the same credentials, then share one
-// read and one commit.
+// While a batch has such keys, this server's other jobs that want one of them
+// wait here. All that wait for a batch, from any connections with the same
+// credentials, then share one read and one commit.
 //
 // Keys that are expected not to exist are not fetched. If one does exist, the
 // commit reads them instead of writing.
@@ -49,17 +50,25 @@ class Executor {
   struct Batch;
   using BatchPtr = std::unique_ptr<Batch>;
   using QueueKey = std::pair<std::string, std::string>;  // credentials, key
-  // It exists while one batch has its turn.
-  struct KeyQueue {
+  // Of one batch.
+  struct Turn {
+    std::vector<QueueKey> keys;
     std::deque<std::vector<Job>> waiting;
-    size_t turns = 0;
   };
 
   void Start(BatchPtr batch);
   void Evaluate(BatchPtr batch);
   void OnEvaluated(BatchPtr batch);
   void Abort(BatchPtr batch);
+  void RunScripts(Batch& batch, ScriptRunner& runner);
   void Fetch(BatchPtr batch);
+  // False: its jobs wait for another batch.
+  bool TakeTurn(Batch& batch, const std::vector<std::string>& keys);
+  void Read(Batch& batch, std::vector<std::string> keys, bool may_wait,
+            absl::AnyInvocable<void(FetchedKeys)> done);
+  // False, with `fetched` unchanged, unless it has all keys.
+  bool Keep(Batch& batch, FetchedKeys& fetched);
+  void OnConflict(BatchPtr batch, const std::string& key);
   bool MayGuess(const Batch& batch);
   void OnWrongGuess(BatchPtr batch, std::vector<kv::StepResult> reads);
   void OnFetched(BatchPtr batch, FetchedKeys fetched);
@@ -71,14 +80,14 @@ class Executor {
   void GiveUp(BatchPtr batch, const kv::Result& failure);
   void Finish(BatchPtr batch, std::vector<std::string> replies);
   void Continue(BatchPtr batch, std::vector<std::shared_ptr<JobOwner>> owners);
-  void EndTurn(const QueueKey& key, absl::Duration commit_time);
-  void StartTurn(const QueueKey& key);
+  void EndTurn(Turn& turn);
 
   Backend* const backend_;
   ScriptPool* const pool_;
   const EngineOptions options_;
   ReadBudget budget_;
-  absl::flat_hash_map<QueueKey, KeyQueue> queues_;
+  absl::flat_hash_map<QueueKey, Turn*> turns_;
+  uint64_t last_holder_;
   // By a hash of the key: the last one that was expected to be missing existed.
   // So those who wait for a lock poll with reads, and not with log entries.
   using KeyBits = std::bitset<1024>;

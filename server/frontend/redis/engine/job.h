@@ -2,6 +2,7 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_JOB_H_
 #define KV739_SERVER_FRONTEND_REDIS_ENGINE_JOB_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -9,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
+#include "absl/functional/any_invocable.h"
 #include "absl/time/time.h"
 #include "kv/base/types.h"
 #include "kv/request/redis_key_names.h"
@@ -26,6 +28,31 @@ inline constexpr absl::string_view kEarlierCommandFailed =
     "UNAVAILABLE not executed, because an earlier command of this connection "
     "failed";
 
+// A popped element that the cluster holds until the client has received it.
+struct HeldElement {
+  std::string list;  // the stored key
+  std::string order;
+};
+
+// One attempt of a blocking command. The session reads it after the reply.
+struct Attempt {
+  struct Key {
+    std::string key;          // stored
+    kv::Version version = 0;  // 0: any element would do
+  };
+
+  bool is_first = true;
+  std::vector<std::string> passed;  // keys for which earlier clients wait
+  std::atomic<bool> cancelled = false;
+
+  // The handler sets the rest. Without `awaited`, the reply is final; otherwise
+  // it is the one for a timeout.
+  std::vector<Key> awaited;
+  absl::Duration timeout;
+  Arguments arguments;  // for the next attempt, if they differ
+  std::optional<HeldElement> held;
+};
+
 struct Call {
   void (*handler)(KeyContext&) = nullptr;  // null: `reply` is its reply
   Arguments arguments;
@@ -33,8 +60,12 @@ struct Call {
   bool may_write = false;
   std::shared_ptr<const Script> script;  // of EVAL and EVALSHA
   std::string reply;
-  uint64_t seed = 0;  // of a script
+  uint64_t seed = 0;  // the same for each pass
   bool needs_values = true;
+  bool adds = false;  // it may store more than it removes
+  // These are set only outside MULTI and scripts.
+  std::shared_ptr<Attempt> attempt;
+  std::optional<uint64_t> removed;  // by the earlier parts of a large removal
 };
 
 struct WatchedKey {
@@ -51,6 +82,9 @@ class JobOwner {
   // time, and all later jobs of this owner fail too.
   virtual void OnReply(const Job& job, std::string reply, bool gave_up) = 0;
   virtual void OnUnknownCommand(absl::string_view name) = 0;  // in a script
+  // Runs KEYS or SCAN for a script.
+  virtual void ListKeys(Arguments arguments,
+                        absl::AnyInvocable<void(std::string)> done) = 0;
   // While true, the jobs that have not run are handed back, in their order.
   virtual bool IsFull() const = 0;
   virtual void TakeBack(Job job) = 0;

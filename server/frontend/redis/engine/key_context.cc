@@ -1,5 +1,8 @@
 #include "server/frontend/redis/engine/key_context.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -15,10 +18,8 @@ absl::Status ValidateKey(const EngineOptions& options, Database database,
         "in database 0, keys that start with the byte 0xff and a byte below 16 "
         "are reserved; add a prefix, or use another database");
   }
-  const auto prefix = static_cast<uint32_t>(PrefixOf(database).size());
-  return kv::ValidateSizes(
-      key.size(), 0,
-      {.max_key_bytes = std::max(options.max_key_bytes, prefix) - prefix});
+  return kv::ValidateSizes(key.size(), 0,
+                           {.max_key_bytes = MaxKeyBytes(options, database)});
 }
 
 bool ReplyUnlessOk(const absl::Status& status, Reply& reply) {
@@ -28,10 +29,51 @@ bool ReplyUnlessOk(const absl::Status& status, Reply& reply) {
 
 }  // namespace
 
+uint32_t MaxKeyBytes(const EngineOptions& options, Database database) {
+  constexpr uint32_t kDatabasePrefix = 2;
+  if (options.max_key_bytes == kv::kMaxKeyBytes) {
+    return kv::kMaxLongKeyBytes - kDatabasePrefix;
+  }
+  const uint32_t prefix = database == 0 ? 0 : kDatabasePrefix;
+  return std::max(options.max_key_bytes, prefix) - prefix;
+}
+
 std::string StoredKeyIfValid(const EngineOptions& options, Database database,
                              absl::string_view key) {
   return ValidateKey(options, database, key).ok() ? StoredKey(database, key)
                                                   : "";
+}
+
+void KeyContext::Run() {
+  pass_.adds = pass_.adds || call_.adds;
+  call_.handler(*this);
+  keys().EndCommand();
+  if (!keys().fault().empty()) {
+    pass_.abort = absl::StrCat("ERR ", keys().fault());
+  }
+}
+
+kv::Collection* KeyContext::Open(size_t n, kv::ValueType type) {
+  kv::Collection* const all = keys().Open(Key(n), type, Random());
+  if (all == nullptr) reply_.Error(kWrongType);
+  return all;
+}
+
+// Each member of a large sorted set may be in a page of its own.
+uint64_t KeyContext::PartOfRemoval(const kv::Collection& all,
+                                   uint64_t count) const {
+  constexpr uint64_t kScatteredElements = 2000;
+  constexpr uint64_t kAdjacentElements = 20'000;
+  if (!call_.removed) return count;
+  const bool scattered = all.type() == kv::ValueType::kSortedSet &&
+                         all.pages_ever() > kScatteredElements;
+  return std::min(count, scattered ? kScatteredElements : kAdjacentElements);
+}
+
+void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {
+  pass_.rest = call_;
+  pass_.rest->arguments = std::move(rest);
+  pass_.rest->removed = removed_before() + removed;
 }
 
 bool KeyContext::Is(size_t n, absl::string_view word) const {
@@ -55,15 +97,16 @@ bool KeyContext::CheckValueSize(size_t bytes) const {
 }
 
 bool KeyContext::CheckString(const Value* value) const {
-  if (value == nullptr || !value->hash) return true;
+  if (value == nullptr || value->type == kv::ValueType::kBytes) return true;
   reply_.Error(kWrongType);
   return false;
 }
 
-bool KeyContext::CheckHash(const Value* value) const {
-  if (value == nullptr || value->hash) return true;
-  reply_.Error(kWrongType);
-  return false;
+bool KeyContext::ReadAtLeast(size_t n, int64_t least, absl::string_view error,
+                             int64_t* number) const {
+  const std::optional<int64_t> parsed = ParseInteger((*this)[n]);
+  *number = parsed.value_or(0);
+  return (parsed && *parsed >= least) || Fail(error);
 }
 
 bool KeyContext::ReadInteger(size_t n, int64_t* number) const {

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -16,19 +17,33 @@ namespace kv739::redis {
 
 // What the commands of one pass over a batch share.
 struct Pass {
-  const Backend* backend = nullptr;
+  Backend* backend = nullptr;
   const EngineOptions* options = nullptr;
   absl::Time now;
   Workspace* keys = nullptr;
   ScriptRunner* runner = nullptr;  // null on the listener's thread
 
   size_t max_reply_bytes = 0;  // of one job, unless the pass is a replay
-  bool needs_runner = false;   // a script was skipped, so the pass is void
+  const Job* job = nullptr;    // that is running
+  bool adds = false;           // see Call
+  // The current job has done one part of a large removal: its next call.
+  std::optional<Call> rest;
+  bool needs_runner = false;  // a script was skipped, so the pass is void
   // If set, the current job must have no effect: its error.
   std::string abort;
   std::string unknown_command;  // the last that a script has called
 };
 
+// SplitMix64.
+inline uint64_t NextRandom(uint64_t* state) {
+  uint64_t bits = *state += 0x9e3779b97f4a7c15;
+  bits = (bits ^ bits >> 30) * 0xbf58476d1ce4e5b9;
+  bits = (bits ^ bits >> 27) * 0x94d049bb133111eb;
+  return bits ^ bits >> 31;
+}
+
+// The longest name of a key.
+uint32_t MaxKeyBytes(const EngineOptions& options, Database database);
 // Empty for a key that cannot exist.
 std::string StoredKeyIfValid(const EngineOptions& options, Database database,
                              absl::string_view key);
@@ -37,7 +52,14 @@ class KeyContext {
  public:
   KeyContext(Pass* pass, const Identity* identity, const Call* call,
              Reply* reply)
-      : pass_(*pass), identity_(*identity), call_(*call), reply_(*reply) {}
+      : pass_(*pass),
+        identity_(*identity),
+        call_(*call),
+        reply_(*reply),
+        random_(call->seed) {}
+
+  // Calls the handler.
+  void Run();
 
   Pass& pass() const { return pass_; }
   const Identity& identity() const { return identity_; }
@@ -55,19 +77,37 @@ class KeyContext {
   std::string Key(size_t n) const {
     return StoredKeyIfValid(*pass_.options, call_.database, (*this)[n]);
   }
+  uint64_t Random() { return NextRandom(&random_); }
+
+  // As Workspace::Open(), for argument `n`. Null after replying with an error.
+  kv::Collection* Open(size_t n, kv::ValueType type);
+  kv::Collection* OpenToAdd(size_t n, kv::ValueType type) {
+    return CheckNewKey(n) ? Open(n, type) : nullptr;
+  }
+  // How many of `count` elements a removal by range takes now. If that is
+  // fewer, the handler calls ContinueRemoval() instead of replying.
+  uint64_t PartOfRemoval(const kv::Collection& all, uint64_t count) const;
+  void ContinueRemoval(Arguments rest, uint64_t removed);
+  uint64_t removed_before() const { return call_.removed.value_or(0); }
 
   // These reply with the error if they return false.
   bool CheckNewKey(size_t n) const;
   bool CheckValueSize(size_t bytes) const;
   bool CheckString(const Value* value) const;  // null passes
-  bool CheckHash(const Value* value) const;
   bool ReadInteger(size_t n, int64_t* number) const;
+  bool ReadAtLeast(size_t n, int64_t least, absl::string_view error,
+                   int64_t* number) const;
+  bool Fail(absl::string_view error) const {
+    reply_.Error(error);
+    return false;
+  }
 
  private:
   Pass& pass_;
   const Identity& identity_;
   const Call& call_;
   Reply& reply_;
+  uint64_t random_;
 };
 
 }  // namespace kv739::redis

@@ -1,9 +1,13 @@
 #include "server/frontend/redis/engine/requests.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
+#include "raft/planted.h"
 
 namespace kv739::redis {
 namespace {
@@ -31,74 +35,135 @@ TransactionOutcome OutcomeOfTransaction(kv::Result result) {
   return {{}, std::move(*result.transaction)};
 }
 
-struct KeyFetch {
-  Backend* backend = nullptr;
-  std::shared_ptr<const Identity> identity;
+// The keys of one group, or without a reservation all keys.
+struct FetchLane {
   std::vector<std::string> keys;  // that remain; the last ones are next
-  absl::Duration deadline;
-  absl::AnyInvocable<bool(size_t)> may_hold;
-  absl::AnyInvocable<void(FetchedKeys)> done;
   size_t part_size = kv::kMaxTransactionSteps;
-  size_t bytes = 0;
-  FetchedKeys fetched;
 };
 
-void FetchPart(std::unique_ptr<KeyFetch> fetch);
+class FetchRun : public std::enable_shared_from_this<FetchRun> {
+ public:
+  FetchRun(Backend* backend, KeyFetch fetch,
+           absl::AnyInvocable<void(FetchedKeys)> done)
+      : backend_(backend), fetch_(std::move(fetch)), done_(std::move(done)) {}
 
-void OnFetchedPart(std::unique_ptr<KeyFetch> fetch,
-                   TransactionOutcome outcome) {
-  FetchedKeys& fetched = fetch->fetched;
-  if (outcome.failure.code == kv::Code::kValueTooLarge &&
-      fetch->part_size > 1) {
-    fetch->part_size = std::max<size_t>(fetch->part_size / 8, 1);
-    fetched.atomic = false;
-    return FetchPart(std::move(fetch));
+  void Start() {
+    for (std::string& key : fetch_.keys) {
+      FetchLane& lane = lanes_[GroupOf(key)];
+      if (kv::RootOfPage(key)) lane.part_size = kPagesOfPart;
+      lane.keys.push_back(std::move(key));
+    }
+    const auto first = fetch_.waits_at.empty()
+                           ? lanes_.end()
+                           : lanes_.find(GroupOf(fetch_.waits_at));
+    first == lanes_.end() ? StartLanes() : Send(&first->second, /*waits=*/true);
   }
-  fetched.failure = std::move(outcome.failure);
-  for (kv::StepResult& read : outcome.result.results) {
-    fetch->bytes += read.value.size();
-    if (!fetch->may_hold) std::string().swap(read.value);
-    fetched.states[fetch->keys.back()] = KeyState::Of(std::move(read));
-    fetch->keys.pop_back();
-  }
-  if (fetch->bytes > kv::kMaxTransactionDataBytes) {
-    fetched.failure = TooMuchData(kv::kMaxTransactionDataBytes);
-  }
-  fetched.stopped = fetch->may_hold && !fetch->may_hold(fetch->bytes);
-  if (!fetched.failure.ok() || fetched.stopped || fetch->keys.empty()) {
-    return fetch->done(std::move(fetched));
-  }
-  FetchPart(std::move(fetch));
-}
 
-void FetchPart(std::unique_ptr<KeyFetch> fetch) {
-  KeyFetch& state = *fetch;
-  state.part_size = std::min(state.part_size, state.keys.size());
-  kv::Transaction reads;
-  reads.branches[kv::kThen].reserve(state.part_size);
-  for (size_t n = 1; n <= state.part_size; ++n) {
-    reads.branches[kv::kThen].push_back(
-        {kv::Action::kGet, state.keys[state.keys.size() - n]});
+ private:
+  static constexpr size_t kPagesOfPart = 384;
+
+  raft::GroupId GroupOf(absl::string_view key) const {
+    return fetch_.reservation ? fetch_.reservation->GroupOf(key)
+                              : raft::GroupId();
   }
-  RunTransaction(
-      state.backend, *state.identity, std::move(reads),
-      /*needs_results=*/true, state.deadline,
-      [fetch = std::move(fetch)](TransactionOutcome outcome) mutable {
-        OnFetchedPart(std::move(fetch), std::move(outcome));
-      });
-}
+  bool has_ended() const {
+    return !fetched_.failure.ok() || fetched_.stopped ||
+           !fetched_.conflict.empty();
+  }
+
+  void StartLanes() {
+    started_ = true;
+    for (auto& [group, lane] : lanes_) {
+      if (!lane.keys.empty()) Send(&lane, /*waits=*/false);
+    }
+  }
+
+  // A page counts only with the root that it was found by.
+  void Send(FetchLane* lane, bool waits) {
+    lane->part_size = std::min(lane->part_size, lane->keys.size());
+    kv::Transaction reads;
+    std::set<std::string> roots;
+    for (size_t n = 1; n <= lane->part_size; ++n) {
+      const std::string& key = lane->keys[lane->keys.size() - n];
+      reads.branches[kv::kThen].push_back({kv::Action::kGet, key});
+      if (auto root = kv::RootOfPage(key)) roots.insert(*std::move(root));
+    }
+    if (KV739_PLANTED(Y4_pages_read_without_their_root)) roots.clear();
+    for (const std::string& root : roots) {
+      reads.comparisons.push_back({kv::Comparison::Kind::kVersion, root,
+                                   fetch_.roots->at(root).version});
+    }
+    std::optional<kv::Extension> extension;
+    if (fetch_.reservation) {
+      extension = fetch_.reservation->Take(reads.first_key(), waits);
+    }
+    ++in_flight_;
+    RunTransaction(
+        backend_, *fetch_.identity, std::move(reads),
+        /*needs_results=*/true, extension, fetch_.deadline,
+        [self = shared_from_this(), lane](TransactionOutcome outcome) {
+          self->OnPart(lane, std::move(outcome));
+        });
+  }
+
+  void OnPart(FetchLane* lane, TransactionOutcome outcome) {
+    --in_flight_;
+    if (!has_ended()) Add(lane, std::move(outcome));
+    if (!has_ended() && !lane->keys.empty()) {
+      fetched_.atomic = false;
+      return Send(lane, /*waits=*/false);
+    }
+    if (!has_ended() && !started_) StartLanes();
+    if (in_flight_ == 0) done_(std::move(fetched_));
+  }
+
+  void Add(FetchLane* lane, TransactionOutcome outcome) {
+    if (outcome.failure.code == kv::Code::kValueTooLarge &&
+        lane->part_size > 1) {
+      lane->part_size = std::max<size_t>(lane->part_size / 8, 1);
+      return;
+    }
+    fetched_.failure = std::move(outcome.failure);
+    if (!fetched_.failure.ok()) return;
+    if (!outcome.result.succeeded) {
+      fetched_.conflict = lane->keys.back();
+      return;
+    }
+    for (kv::StepResult& read : outcome.result.results) {
+      bytes_ += read.value.size();
+      if (!fetch_.may_hold) std::string().swap(read.value);
+      fetched_.states[lane->keys.back()] = KeyState::Of(std::move(read));
+      lane->keys.pop_back();
+    }
+    if (bytes_ > kv::kMaxTransactionDataBytes) {
+      fetched_.failure = TooMuchData(kv::kMaxTransactionDataBytes);
+    }
+    fetched_.stopped = fetch_.may_hold && !fetch_.may_hold(bytes_);
+  }
+
+  Backend* const backend_;
+  KeyFetch fetch_;
+  absl::AnyInvocable<void(FetchedKeys)> done_;
+  std::map<raft::GroupId, FetchLane> lanes_;
+  bool started_ = false;  // all lanes
+  size_t in_flight_ = 0;
+  size_t bytes_ = 0;
+  FetchedKeys fetched_;
+};
 
 }  // namespace
 
 void RunTransaction(Backend* backend, const Identity& identity,
                     kv::Transaction transaction, bool needs_results,
+                    const std::optional<kv::Extension>& extension,
                     absl::Duration deadline,
                     absl::AnyInvocable<void(TransactionOutcome)> done) {
   const absl::Duration time_left =
       std::max(deadline - backend->MonotonicTime(), kLeastRequestTime);
   std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
-  if (CanGoAlone(transaction, needs_results)) {
+  if (!extension && CanGoAlone(transaction, needs_results)) {
     kv::Request request{std::move(steps.front())};
+    if (request.key.size() > kv::kMaxKeyBytes) request.extension = kv::Extend();
     if (request.action == kv::Action::kPut) {
       request.options.Set(kv::Option::kBlind);
     }
@@ -108,7 +173,9 @@ void RunTransaction(Backend* backend, const Identity& identity,
           done(OutcomeOfStep(std::move(result)));
         });
   }
-  absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
+  absl::StatusOr<kv::Request> request =
+      extension ? kv::TransactionRequest(transaction, kv::Extend(*extension))
+                : kv::RequestExtendedAsNeeded(transaction);
   if (!request.ok()) {
     return backend->Post(
         [done = std::move(done), status = request.status()]() mutable {
@@ -125,16 +192,13 @@ void RunTransaction(Backend* backend, const Identity& identity,
 kv::Result TooMuchData(size_t limit) {
   return kv::Failure(kv::Code::kValueTooLarge,
                      absl::StrCat("the keys hold more than ", limit >> 20,
-                                  " MiB; use fewer keys at once"));
+                                  " MiB; use fewer keys or elements at once"));
 }
 
-void FetchKeys(Backend* backend, std::shared_ptr<const Identity> identity,
-               std::vector<std::string> keys, absl::Duration deadline,
-               absl::AnyInvocable<bool(size_t)> may_hold,
+void FetchKeys(Backend* backend, KeyFetch fetch,
                absl::AnyInvocable<void(FetchedKeys)> done) {
-  FetchPart(std::make_unique<KeyFetch>(
-      KeyFetch{backend, std::move(identity), std::move(keys), deadline,
-               std::move(may_hold), std::move(done)}));
+  std::make_shared<FetchRun>(backend, std::move(fetch), std::move(done))
+      ->Start();
 }
 
 }  // namespace kv739::redis

@@ -5,6 +5,7 @@
 #define KV739_SERVER_FRONTEND_REDIS_ENGINE_REQUESTS_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "absl/time/time.h"
 #include "kv/request/transaction.h"
 #include "server/frontend/redis/engine/backend.h"
+#include "server/frontend/redis/engine/reservation.h"
 #include "server/frontend/redis/engine/value.h"
 
 namespace kv739::redis {
@@ -25,26 +27,38 @@ struct TransactionOutcome {
 // put if the caller needs no result. `done` is called later.
 void RunTransaction(Backend* backend, const Identity& identity,
                     kv::Transaction transaction, bool needs_results,
+                    const std::optional<kv::Extension>& extension,
                     absl::Duration deadline,
                     absl::AnyInvocable<void(TransactionOutcome)> done);
 
 struct FetchedKeys {
   kv::Result failure;
   KeyStates states;
-  bool atomic = true;    // all are of one instant
+  bool atomic = true;  // all are of one instant
+  // A root has changed, or a reservation was not granted: a key of that read.
+  std::string conflict;
   bool stopped = false;  // by `may_hold`, so `states` is incomplete
 };
 
 // The failure for keys whose values exceed `limit`.
 kv::Result TooMuchData(size_t limit);
 
-// Reads at least one and at most kv::kMaxTransactionSteps keys: at one instant
-// if their values fit in one result, otherwise in parts. After each part,
-// `may_hold` gets the bytes so far, and can end the fetch. Without it, the keys
-// that exist get empty values.
-void FetchKeys(Backend* backend, std::shared_ptr<const Identity> identity,
-               std::vector<std::string> keys, absl::Duration deadline,
-               absl::AnyInvocable<bool(size_t)> may_hold,
+struct KeyFetch {
+  std::shared_ptr<const Identity> identity;
+  std::vector<std::string> keys;  // at least one, and each once
+  absl::Duration deadline;
+  // After each part it gets the bytes so far, and can end the fetch. Without
+  // it, the keys that exist get empty values.
+  absl::AnyInvocable<bool(size_t)> may_hold;
+  const KeyStates* roots = nullptr;  // of the pages among `keys`
+  std::shared_ptr<Reservation> reservation;
+  // Its group is reserved first, and only that request waits for other holders.
+  // Empty: none waits.
+  std::string waits_at;
+};
+
+// Reads at one instant if the values fit in one result, otherwise in parts.
+void FetchKeys(Backend* backend, KeyFetch fetch,
                absl::AnyInvocable<void(FetchedKeys)> done);
 
 }  // namespace kv739::redis

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "server/base/notification.h"
 #include "server/frontend/redis/protocol/arguments.h"
 #include "server/frontend/redis/protocol/reply.h"
 
@@ -38,6 +39,9 @@ class ScriptRunner {
       const Script& script, absl::Span<const std::string> keys,
       absl::Span<const std::string> arguments, Protocol protocol, uint64_t seed,
       CallCommand call) = 0;
+  // Waits for the listener's thread, which does not count as the script's time.
+  // False if the pool stops first.
+  virtual bool Await(const server::Notification& done) = 0;
   // The message of a failure starts with the error code.
   virtual absl::Status Compile(const Script& script) = 0;
 };

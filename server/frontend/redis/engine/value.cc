@@ -68,12 +68,13 @@ void Hash::ForEach(kv::HashFieldVisitor visit) const {
 }
 
 Value Value::Decode(std::string stored, kv::ValueType type) {
+  if (kv::IsCollection(type)) return {std::move(stored), {}, type};
   if (type != kv::ValueType::kHash || !kv::IsEncodedHash(stored)) {
     return {std::move(stored)};
   }
   size_t size = 0;
   kv::VisitHash(stored, [&size](auto /*field*/, auto /*value*/) { ++size; });
-  return {"", Hash(std::move(stored), size)};
+  return {"", Hash(std::move(stored), size), type};
 }
 
 std::string Value::Encode() const {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/request/hash_value.h"
@@ -58,8 +59,9 @@ struct Value {
   std::string Encode() const;
   size_t bytes() const { return hash ? hash->bytes() : string.size(); }
 
-  std::string string;
+  std::string string;  // or a root, or a page
   std::optional<Hash> hash = {};
+  kv::ValueType type = kv::ValueType::kBytes;
 };
 
 // A key as it was read.
@@ -77,7 +79,7 @@ struct KeyState {
             read.ttl_ms, read.expiry};
   }
 };
-using KeyStates = absl::flat_hash_map<std::string, KeyState>;  // by stored key
+using KeyStates = absl::node_hash_map<std::string, KeyState>;  // by stored key
 
 }  // namespace kv739::redis
 

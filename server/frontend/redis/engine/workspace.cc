@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/key_prefix.h"
+#include "kv/base/page_key.h"
 #include "raft/planted.h"
 #include "server/frontend/redis/protocol/arguments.h"
 
@@ -26,6 +27,7 @@ Workspace::Item& Workspace::Find(absl::string_view key, bool to_increment) {
   const auto [item, added] = entries_.try_emplace(key);
   if (added) {
     order_.push_back(&*item);
+    key_bytes_ += 4 * (key.size() + 16);  // two comparisons and two steps
     const auto state = fetched_.find(key);
     if (state != fetched_.end()) item->second.fetched = &state->second;
   }
@@ -73,14 +75,40 @@ void Workspace::Fetch(Item& item) {
   }
 }
 
+bool Workspace::AwaitPages() {
+  if (missing_.empty()) return true;
+  if (!loader_ || HasTooManyKeys() || !loader_()) return false;
+  for (const std::string& key : std::exchange(missing_, {})) {
+    const auto entry = entries_.find(key);
+    if (entry != entries_.end()) entry->second.fetched = &fetched_.at(key);
+  }
+  missing_pages_.clear();
+  return true;
+}
+
+const KeyState* Workspace::Require(Item& item) {
+  Fetch(item);
+  if (item.second.fetched == nullptr) AwaitPages();
+  return item.second.fetched;
+}
+
+const std::string* Workspace::FindPage(const std::string& key) {
+  static const auto* const absent = new std::string;
+  const auto page = fetched_.find(key);
+  if (page != fetched_.end()) {
+    return page->second.value ? &page->second.value->string : absent;
+  }
+  if (missing_pages_.insert(key).second) missing_.push_back(key);
+  return nullptr;
+}
+
 const Value* Workspace::Current(Item& item) {
   Entry& entry = item.second;
   if (entry.change == Change::kReplace) {
     return entry.written ? &*entry.written : nullptr;
   }
-  Fetch(item);
   entry.compares_version = true;
-  if (entry.fetched == nullptr || !entry.fetched->value) return nullptr;
+  if (Require(item) == nullptr || !entry.fetched->value) return nullptr;
   return &*entry.fetched->value;
 }
 
@@ -119,9 +147,8 @@ bool Workspace::IsUnchanged(absl::string_view key, kv::Version version,
                             kv::Millis expiry) {
   Item& item = Find(key);
   Entry& entry = item.second;
-  Fetch(item);
   // The pass is void, and goes on to find the other keys that it needs.
-  if (entry.fetched == nullptr) return true;
+  if (Require(item) == nullptr) return true;
   entry.compares_version = true;
   entry.compares_expiry = entry.fetched->value.has_value();
   if (KV739_PLANTED(Y2_watch_ignores_the_version)) {
@@ -150,6 +177,7 @@ void Workspace::BeginChange(Entry& entry) {
 
 void Workspace::Replace(Entry& entry, std::optional<Value> value,
                         kv::Millis ttl_ms) {
+  DropCollection(entry);
   // No increment will run whose result would tell the old value.
   if (entry.change == Change::kIncrement) entry.wants_value = true;
   BeginChange(entry);
@@ -166,6 +194,7 @@ Value& Workspace::Modify(absl::string_view key) {
   Item& item = Find(key);
   Entry& entry = item.second;
   const Value* const current = Current(item);
+  DropCollection(entry);
   BeginChange(entry);
   if (current == nullptr) {
     Replace(entry, Value(), 0);
@@ -227,14 +256,76 @@ bool Workspace::DeferAppend(absl::string_view key, absl::string_view bytes) {
   return true;
 }
 
+kv::Collection* Workspace::Open(absl::string_view key, kv::ValueType type,
+                                uint64_t random) {
+  Item& item = Find(key);
+  Entry& entry = item.second;
+  const Value* const value = key.empty() ? nullptr : Current(item);
+  if (value != nullptr && value->type != type) return nullptr;
+  if (entry.collection == nullptr || entry.collection->type() != type) {
+    entry.collection = std::make_unique<kv::Collection>(
+        static_cast<kv::PageSource*>(this), item.first, type, random,
+        options_.page_bytes);
+    if (value != nullptr && entry.change != Change::kReplace) {
+      entry.collection->Load(value->string);
+    }
+  }
+  opened_.push_back(&item);
+  return entry.collection.get();
+}
+
+void Workspace::DropCollection(Entry& entry) {
+  if (entry.collection == nullptr) return;
+  if (fault_.empty()) fault_ = entry.collection->fault();
+  entry.collection.reset();
+  page_bytes_ -= std::exchange(entry.page_bytes, 0);
+}
+
+void Workspace::EndCommand() {
+  if (loader_) AwaitPages();
+  for (Item* const item : std::exchange(opened_, {})) {
+    Entry& entry = item->second;
+    if (entry.collection == nullptr) continue;
+    if (fault_.empty()) fault_ = entry.collection->fault();
+    if (!entry.collection->TakeChanged()) continue;
+    if (entry.collection->is_gone()) {
+      Delete(item->first);
+      DropCollection(entry);
+      continue;
+    }
+    std::unique_ptr<kv::Collection> changed = std::move(entry.collection);
+    Modify(item->first) = {.type = changed->type()};
+    const size_t bytes = changed->written_bytes() + changed->root_bytes();
+    page_bytes_ += bytes - std::exchange(entry.page_bytes, bytes);
+    entry.collection = std::move(changed);
+  }
+}
+
+kv::Version Workspace::VersionOf(absl::string_view key) {
+  const KeyState* const state = key.empty() ? nullptr : Require(Find(key));
+  return state == nullptr ? 0 : state->version;
+}
+
+void Workspace::Publish(absl::string_view record) {
+  if (messages_.empty() ||
+      messages_.back().size() + record.size() > kv::kMaxValueBytes) {
+    messages_.emplace_back();
+    page_bytes_ += 2 * kv::kPageKeyOverhead;
+  }
+  absl::StrAppend(&messages_.back(), record);
+  page_bytes_ += record.size();
+}
+
 size_t Workspace::written_bytes() const {
-  return other_written_bytes_ +
+  return other_written_bytes_ + page_bytes_ +
          (last_written_ == nullptr ? 0 : BytesOfValue(last_written_->written));
 }
 
 bool Workspace::ExceedsLimits() const {
-  return keys() > kv::kMaxTransactionSteps ||
-         written_bytes() > kv::kMaxTransactionBytes;
+  return HasTooManyKeys() ||
+         written_bytes() +
+                 (max_bytes_ == kv::kMaxExtendedBytes ? key_bytes_ : 0) >
+             max_bytes_;
 }
 
 kv::Step Workspace::WriteOf(const Item& item) {
@@ -243,7 +334,11 @@ kv::Step Workspace::WriteOf(const Item& item) {
   kv::Step step{.key = key};
   const bool sets_ttl = entry.ttl_ms.value_or(0) != 0;
   if (sets_ttl) step.options.Set(Option::kTtl, *entry.ttl_ms);
-  if (entry.written) step.value = entry.written->Encode();
+  if (entry.written) {
+    step.value = kv::IsCollection(entry.written->type)
+                     ? entry.collection->EncodeRoot()
+                     : entry.written->Encode();
+  }
   switch (entry.change) {
     case Change::kNone:
     case Change::kTouch:
@@ -267,7 +362,9 @@ kv::Step Workspace::WriteOf(const Item& item) {
       break;
     case Change::kReplace:
       step.action = entry.written ? kv::Action::kPut : kv::Action::kDelete;
-      if (entry.written && entry.written->hash) step.options.Set(Option::kHash);
+      if (entry.written && entry.written->type != kv::ValueType::kBytes) {
+        step.options.Set(Option::kHash);
+      }
       if (!entry.ttl_ms && !KV739_PLANTED(T5_changed_hash_loses_its_ttl)) {
         step.options.Set(Option::kKeepTtl);
       }
@@ -293,6 +390,16 @@ kv::Transaction Workspace::MakeTransaction() const {
     }
     if (entry.NeedsGet()) steps.push_back({kv::Action::kGet, key});
     if (entry.change != Change::kNone) steps.push_back(WriteOf(*item));
+  }
+  for (const Item* const item : order_) {
+    const std::unique_ptr<kv::Collection>& collection = item->second.collection;
+    if (collection != nullptr) collection->AppendPageWrites(&steps);
+  }
+  for (size_t n = 0; n < messages_.size(); ++n) {
+    steps.push_back({kv::Action::kPut,
+                     kv::PageKey(kv::kMessagesOwner, kv::kMessagesId,
+                                 options_.server_id + n),
+                     messages_[n]});
   }
   return transaction;
 }

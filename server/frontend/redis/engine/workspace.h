@@ -7,6 +7,8 @@
 // transaction reads the key, and a second pass over its results computes the
 // replies.
 //
+// A pass that runs scripts has a loader instead, and waits for each key.
+//
 // Keys are stored keys. The empty one stands for a key that cannot exist.
 #ifndef KV739_SERVER_FRONTEND_REDIS_ENGINE_WORKSPACE_H_
 #define KV739_SERVER_FRONTEND_REDIS_ENGINE_WORKSPACE_H_
@@ -16,22 +18,30 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/container/node_hash_map.h"
+#include "absl/functional/any_invocable.h"
 #include "absl/strings/string_view.h"
+#include "kv/collection/collection.h"
 #include "kv/request/transaction.h"
 #include "server/frontend/redis/engine/backend.h"
 #include "server/frontend/redis/engine/value.h"
 
 namespace kv739::redis {
 
-class Workspace {
+class Workspace final : private kv::PageSource {
  public:
   // Without `may_defer`, every use of a key needs it to be in `fetched`.
   Workspace(const KeyStates* fetched, bool may_defer,
             const EngineOptions* options)
-      : fetched_(*fetched), may_defer_(may_defer), options_(*options) {}
+      : fetched_(*fetched),
+        may_defer_(may_defer),
+        options_(*options),
+        max_keys_(options->max_keys()),
+        max_bytes_(options->max_written_bytes()) {}
 
   // ---- for commands; pointers are valid until the key is written ----
 
@@ -62,8 +72,25 @@ class Workspace {
   // conflict. Otherwise the command must use Read() and Modify().
   bool DeferIncrement(absl::string_view key, int64_t delta);
   bool DeferAppend(absl::string_view key, absl::string_view bytes);
+  // Empty if the key does not exist, and null if it has another type. It is
+  // valid until the key is written otherwise, or until EndCommand().
+  kv::Collection* Open(absl::string_view key, kv::ValueType type,
+                       uint64_t random);
+  kv::Version VersionOf(absl::string_view key);  // as it was read
+  // A record of kv::kMessagesId, of at most kv::kMaxValueBytes.
+  void Publish(absl::string_view record);
+  // The changes of collections become those of their keys.
+  void EndCommand();
 
   // ---- for the executor ----
+
+  // It adds all of missing() to the fetched keys, or fails.
+  void SetLoader(absl::AnyInvocable<bool()> loader) {
+    loader_ = std::move(loader);
+  }
+  // True unless keys are still missing.
+  bool AwaitPages() override;
+  const std::string& fault() const { return fault_; }  // of a collection
 
   void BeginJob() { ++job_; }
   // The current job uses a key whose time to live its namespace only sets, or
@@ -77,6 +104,7 @@ class Workspace {
   bool has_deferred() const { return has_deferred_; }
   size_t keys() const { return entries_.size(); }
   size_t written_bytes() const;
+  bool HasTooManyKeys() const { return keys() > max_keys_; }
   bool ExceedsLimits() const;
 
   kv::Transaction MakeTransaction() const;
@@ -96,6 +124,9 @@ class Workspace {
     Change change = Change::kNone;
     std::optional<Value> written;
     std::optional<kv::Millis> ttl_ms;  // none: it stays
+    // Of the current value. A `written` root has its bytes only here.
+    std::unique_ptr<kv::Collection> collection;
+    size_t page_bytes = 0;  // its part of `page_bytes_`
     bool is_missing = false;
     bool compares_version = false;
     bool compares_expiry = false;
@@ -121,6 +152,10 @@ class Workspace {
   bool CanDefer(const Entry& entry) const;
   bool DeferRead(Item& item);
   void Fetch(Item& item);
+  // Null if the pass is void.
+  const KeyState* Require(Item& item);
+  const std::string* FindPage(const std::string& key) override;
+  void DropCollection(Entry& entry);
   const Value* Current(Item& item);
   void Replace(Entry& entry, std::optional<Value> value, kv::Millis ttl_ms);
   void BeginChange(Entry& entry);
@@ -129,13 +164,22 @@ class Workspace {
   const KeyStates& fetched_;
   const bool may_defer_;
   const EngineOptions& options_;
+  const size_t max_keys_;
+  const size_t max_bytes_;
+  absl::AnyInvocable<bool()> loader_;
   std::shared_ptr<const kv::ClusterMap> map_;  // once it is needed
   size_t job_ = 0;
   bool needs_commit_ = false;
   absl::node_hash_map<std::string, Entry> entries_;
   std::vector<const Item*> order_;  // of their first use
   std::vector<std::string> missing_;
-  size_t expected_ = 0;  // of missing_
+  absl::flat_hash_set<std::string> missing_pages_;  // of `missing_`
+  std::vector<Item*> opened_;                       // by the current command
+  std::vector<std::string> messages_;
+  std::string fault_;
+  size_t key_bytes_ = 0;   // that the keys can take in the transaction
+  size_t page_bytes_ = 0;  // of pages, roots and messages
+  size_t expected_ = 0;    // of missing_
   bool has_deferred_ = false;
   // The caller of Modify() may still change the size of the last written value.
   const Entry* last_written_ = nullptr;

@@ -8,8 +8,7 @@ namespace kv739::redis {
 std::string Reply::Take() {
   if (!overflowed()) return std::move(bytes_);
   return EncodeError(absl::StrCat("ERR the reply exceeds the limit of ",
-                                  limit_ >> 20,
-                                  " MiB; read fewer keys at once"));
+                                  limit_ >> 20, " MiB; read less at once"));
 }
 
 void Reply::Bulk(absl::string_view bytes) {
@@ -32,6 +31,10 @@ void Reply::Text(absl::string_view text) {
 
 void Reply::Set(size_t size) {
   Header(IsResp3() ? '~' : '*', static_cast<int64_t>(size));
+}
+
+void Reply::Push(size_t size) {
+  Header(IsResp3() ? '>' : '*', static_cast<int64_t>(size));
 }
 
 void Reply::Map(size_t pairs) {

@@ -49,11 +49,17 @@ class Reply {
   void Array(size_t size) { Header('*', static_cast<int64_t>(size)); }
   void Set(size_t size);
   void Map(size_t pairs);
+  void Push(size_t size);  // not the reply to a command, in RESP3
+  // A number with a fraction.
+  void Double(absl::string_view text) {
+    IsResp3() ? Line(',', text) : Bulk(text);
+  }
+  void Count(uint64_t count) { Integer(static_cast<int64_t>(count)); }
   // Complete elements in this protocol.
   void Encoded(absl::string_view elements);
+  bool IsResp3() const { return protocol_ == Protocol::kResp3; }
 
  private:
-  bool IsResp3() const { return protocol_ == Protocol::kResp3; }
   void Header(char type, int64_t number);
   void Line(char type, absl::string_view text);
 

@@ -73,6 +73,7 @@ class ProcessRunner::TimeBudget {
     left_ -= std::min(absl::FromChrono(last_ - before), kLongestStep);
     return !spent() && !*stopping_;
   }
+  void SkipWait() const { last_ = std::chrono::steady_clock::now(); }
   bool spent() const { return left_ <= absl::ZeroDuration(); }
 
  private:
@@ -108,6 +109,15 @@ absl::StatusOr<std::string> ProcessRunner::Run(
   return reply;
 }
 
+bool ProcessRunner::Await(const server::Notification& done) {
+  if (budget_ != nullptr) (*budget_)();
+  while (!done.WaitForNotificationWithTimeout(absl::Milliseconds(50))) {
+    if (*stopping_) return false;
+  }
+  if (budget_ != nullptr) budget_->SkipWait();
+  return true;
+}
+
 absl::Status ProcessRunner::Compile(const Script& script) {
   const absl::StatusOr<ScriptSource> source = ParseShebang(script.body);
   if (!source.ok()) return source.status();
@@ -134,6 +144,13 @@ absl::Status ProcessRunner::StartProcess() {
   const TimeBudget budget(kProcessStartTime, stopping_);
   const std::optional<ScriptMessage> ready =
       process_->channel().Receive(kMaxCallBytes, budget);
+  if (budget.spent()) {
+    process_.reset();
+    return ReportProcessFailure(
+        absl::StrCat("the process that runs scripts did not start within ",
+                     absl::FormatDuration(kProcessStartTime),
+                     "; the server may lack CPU or memory"));
+  }
   if (!ready || ready->kind != ScriptMessage::Kind::kReady) {
     return Abandon(false);
   }
@@ -155,7 +172,10 @@ absl::StatusOr<std::string> ProcessRunner::Exchange(ScriptMessage::Kind kind,
   affinity_.Bind(process_->pid());
   const TimeBudget budget(limits_.time, stopping_);
   if (process_->channel().Send(kind, request, budget)) {
-    return AwaitReply(budget, call);
+    budget_ = &budget;
+    absl::StatusOr<std::string> reply = AwaitReply(budget, call);
+    budget_ = nullptr;
+    return reply;
   }
   if (is_new || budget.spent() || *stopping_) return Abandon(budget.spent());
   process_.reset();  // it has ended while it was idle

@@ -28,6 +28,7 @@ class ProcessRunner final : public ScriptRunner {
                                   absl::Span<const std::string> arguments,
                                   Protocol protocol, uint64_t seed,
                                   CallCommand call) override;
+  bool Await(const server::Notification& done) override;
   absl::Status Compile(const Script& script) override;
   // After the last script of a batch.
   void EndBatch() { affinity_.Release(); }
@@ -49,6 +50,7 @@ class ProcessRunner final : public ScriptRunner {
   const std::atomic<bool>* const stopping_;
   std::unique_ptr<LuaProcess> process_;
   CoreAffinity affinity_;
+  const TimeBudget* budget_ = nullptr;  // of the running script
 };
 
 }  // namespace kv739::redis

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <lua.hpp>
 
+#include "server/frontend/redis/script/binary_libraries.h"
 #include "server/frontend/redis/script/lua_values.h"
 
 extern "C" {
@@ -151,6 +152,8 @@ void OpenStandardLibrary(lua_State* lua, uint64_t* random) {
     lua_call(lua, 0, 0);
   }
   OpenJson(lua);
+  OpenMessagePack(lua);
+  OpenStruct(lua);
   ReplaceRandom(lua, random);
   lua_register(lua, "pcall", LuaProtectedCall);
   RemoveUnsafeFunctions(lua);

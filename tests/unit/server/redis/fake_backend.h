@@ -14,7 +14,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
+#include "kv/collection/root.h"
 #include "kv/mutation.h"
 #include "kv/request/transaction.h"
 #include "kv/transaction/evaluation.h"
@@ -40,6 +42,14 @@ class FakeBackend : public Backend {
                absl::Duration /*time_left*/, Done done) override {
     Post([this, sender, request = std::move(request),
           done = std::move(done)]() mutable {
+      using Reserve = kv::Extension::Reserve;
+      if (request.reserve() == Reserve::kRenew ||
+          request.reserve() == Reserve::kRelease) {
+        return done(kv::ResultOfTransaction(kv::kThen, {}));
+      }
+      if (request.action == kv::Action::kAwait) {
+        return Await(request, std::move(done));
+      }
       requests.push_back(request);
       std::optional<kv::Result> result = dispatcher_.Authorize(sender, request);
       if (!result && intercept) result = intercept(request);
@@ -50,6 +60,9 @@ class FakeBackend : public Backend {
         }
       }
       done(result ? *std::move(result) : Apply(request));
+      for (auto& [awaited, answer] : std::exchange(waiting_, {})) {
+        Await(awaited, std::move(answer));
+      }
     });
   }
   void Post(Task task) override {
@@ -67,6 +80,16 @@ class FakeBackend : public Backend {
   void RunUntilIdle() {
     while (Task task = NextTask()) task();
   }
+  // False if nothing is left to do.
+  bool RunUntil(absl::FunctionRef<bool()> done) {
+    while (!done()) {
+      Task task = NextTask();
+      if (!task) return false;
+      task();
+    }
+    return true;
+  }
+
   void Put(const std::string& key, std::string bytes) {
     keys[key] = {std::move(bytes), ++version_};
   }
@@ -80,6 +103,20 @@ class FakeBackend : public Backend {
   absl::Duration time;
 
  private:
+  // It never times out.
+  void Await(const kv::Request& request, Done done) {
+    const kv::StoredValue now = ValueOf(request.key);
+    if (!kv::IsCollection(now.type) ||
+        now.version == request.As<kv::AwaitedVersion>()->version) {
+      waiting_.emplace_back(request, std::move(done));
+      return;
+    }
+    kv::Result result;
+    result.version = now.version;
+    result.value = keys.at(request.key).bytes;
+    done(std::move(result));
+  }
+
   Task NextTask() {
     const std::lock_guard lock(mutex_);
     Task task;
@@ -115,12 +152,13 @@ class FakeBackend : public Backend {
     } else if (mutation.effect == Effect::kTouch) {
       keys[step.key].expiry = expiry;
     } else if (mutation.effect != Effect::kNone) {
-      keys[step.key] = {
-          mutation.effect == Effect::kStoreOperand ? step.value
-                                                   : mutation.computed,
-          ++version_, expiry,
-          step.options.Has(kv::Option::kHash) ? kv::ValueType::kHash
-                                              : kv::ValueType::kBytes};
+      keys[step.key] = {mutation.effect == Effect::kStoreOperand
+                            ? step.value
+                            : mutation.computed,
+                        ++version_, expiry,
+                        step.options.Has(kv::Option::kHash)
+                            ? kv::TypeOfMarkedValue(step.value)
+                            : kv::ValueType::kBytes};
     }
   }
 
@@ -142,7 +180,7 @@ class FakeBackend : public Backend {
   kv::Result Scan(const kv::ScanRequest& scan) const {
     std::map<std::pair<uint32_t, std::string>, const Stored*> ordered;
     for (const auto& [key, stored] : keys) {
-      if (absl::StartsWith(key, scan.prefix)) {
+      if (absl::StartsWith(key, scan.prefix) && !kv::IsPageKey(key)) {
         ordered[{kv::HashSlotOf(key), key}] = &stored;
       }
     }
@@ -201,6 +239,7 @@ class FakeBackend : public Backend {
   std::mutex mutex_;
   std::deque<Task> tasks_;
   std::multimap<absl::Duration, Task> timers_;
+  std::vector<std::pair<kv::Request, Done>> waiting_;
   kv::Version version_ = 1;
 };
 

@@ -16,6 +16,8 @@
 #include "absl/strings/str_split.h"
 #include "server/frontend/redis/commands/scan_positions.h"
 #include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/messages/broker.h"
+#include "server/frontend/redis/queues/hand_overs.h"
 #include "server/frontend/redis/session.h"
 #include "tests/unit/server/redis/fake_backend.h"
 
@@ -43,6 +45,9 @@ class FakeScripts : public ScriptPool, public ScriptRunner {
     }
     return reply;
   }
+  bool Await(const server::Notification& done) override {
+    return backend_->RunUntil([&] { return done.HasBeenNotified(); });
+  }
   absl::Status Compile(const Script& script) override {
     return script.body == "malformed" ? absl::AbortedError("ERR malformed")
                                       : absl::OkStatus();
@@ -58,7 +63,9 @@ class TestConnection : public Session::Output {
     Identity identity;
     identity.sender.requester.caller = std::move(caller);
     services->backend->dispatcher().Authenticate(&identity.sender);
+    static uint64_t last_id = 0;
     ClientState client;
+    client.id = ++last_id;
     client.initial_identity = std::make_shared<Identity>(std::move(identity));
     session = std::make_shared<Session>(services, std::move(client), this);
   }
@@ -70,6 +77,9 @@ class TestConnection : public Session::Output {
   }
   bool IsFull() const override { return replies.size() >= capacity; }
   void OnProgress() override {}
+  void Abort(absl::string_view why) override { replies.emplace_back(why); }
+  uint64_t added_bytes() const override { return 1; }
+  uint64_t AcknowledgedBytes() override { return acknowledges ? 1 : 0; }
 
   // One pipeline. Words are separated by spaces; "_" in a word is a space.
   void Send(const std::vector<std::string>& lines) const {
@@ -86,6 +96,7 @@ class TestConnection : public Session::Output {
   std::shared_ptr<Session> session;
   Replies replies;
   size_t capacity = SIZE_MAX;
+  bool acknowledges = true;
 };
 
 // A listener without sockets.
@@ -93,11 +104,17 @@ struct TestServer {
   explicit TestServer(FakeBackend* backend, const EngineOptions& options = {})
       : pool(backend),
         executor(backend, &pool, options),
-        scripts(backend, &pool, {}) {
+        scripts(backend, &pool, {}),
+        blocked(backend),
+        hand_overs(backend, &executor),
+        broker(backend, options) {
     services.backend = backend;
     services.options = options;
     services.executor = &executor;
     services.scripts = &scripts;
+    services.blocked = &blocked;
+    services.hand_overs = &hand_overs;
+    services.broker = &broker;
     services.scan_positions = &positions;
   }
   std::unique_ptr<TestConnection> Connect(server::Caller caller = nullptr) {
@@ -107,6 +124,9 @@ struct TestServer {
   FakeScripts pool;
   Executor executor;
   ScriptStore scripts;
+  BlockedClients blocked;
+  HandOvers hand_overs;
+  Broker broker;
   ScanPositions positions;
   Services services;
 };

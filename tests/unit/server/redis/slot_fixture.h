@@ -21,6 +21,8 @@
 #include "server/frontend/redis/commands/scan_positions.h"
 #include "server/frontend/redis/commands/services.h"
 #include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/messages/broker.h"
+#include "server/frontend/redis/queues/blocked_clients.h"
 
 namespace kv739::redis {
 
@@ -138,6 +140,8 @@ class SlotFixture : public ::testing::Test {
   SlotFixture() {
     services_.backend = &backend_;
     services_.executor = &executor_;
+    services_.blocked = &blocked_;
+    services_.broker = &broker_;
     services_.scan_positions = &positions_;
     Connect(1, nullptr, &client_);
   }
@@ -176,6 +180,8 @@ class SlotFixture : public ::testing::Test {
 
   SlotBackend backend_;
   Executor executor_{&backend_, /*pool=*/nullptr, {}};
+  BlockedClients blocked_{&backend_};
+  Broker broker_{&backend_, {}};
   ScanPositions positions_;
   Services services_;
   ClientState client_;

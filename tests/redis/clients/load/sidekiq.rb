@@ -1,0 +1,30 @@
+# For job_loss.py: adds ARGV[0] jobs, or is loaded by a worker. Prints the number of each job once
+# it has been added, or has run.
+require "json"
+require "sidekiq"
+
+Sidekiq.redis = JSON.parse(ENV["CONNECTION"], symbolize_names: true)
+Sidekiq.logger.level = :error
+$stdout.sync = true
+
+class Report
+  include Sidekiq::Worker
+
+  def perform(number)
+    $stdout.write("job #{number}\n")
+  end
+end
+
+unless Sidekiq.server?
+  4.times.map do |first|
+    Thread.new do
+      first.step(ARGV[0].to_i - 1, 4) do |number|
+        Report.perform_async(number)
+        Report.new.perform(number)
+      rescue Redis::BaseError
+        sleep 0.05
+        retry
+      end
+    end
+  end.each(&:join)
+end

@@ -1,0 +1,129 @@
+#!/usr/bin/python3
+"""Contention, blocking commands and publish/subscribe through all servers of a real cluster."""
+
+import contextlib
+import threading
+import unittest
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+import fixture
+import resp
+import servers
+from fixture import OPTIONS, wait_for
+
+
+class Queues(unittest.TestCase):
+    cluster: fixture.Cluster
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = cls.enterClassContext(servers.kv739(OPTIONS.build, groups=3))
+
+    def connect(self, server: int) -> resp.Connection:
+        return self.enterContext(resp.Connection(self.cluster.redis_ports[server % 5]))
+
+    def together(self, count: int, work: Callable[[resp.Connection, int], None]) -> None:
+        with ThreadPoolExecutor(count) as pool:
+            list(pool.map(work, map(self.connect, range(count)), range(count)))
+
+    def block(self, server: int, *command: resp.Argument) -> resp.Connection:
+        connection, observer = self.connect(server), self.connect(server)
+        before = observer.call("INFO", "clients").partition(b"blocked_clients")[2]
+        connection.send(resp.encode(*command))
+        wait_for("a blocked client", lambda: before != observer.call(
+            "INFO", "clients").partition(b"blocked_clients")[2])
+        return connection
+
+    def test_contention_causes_no_error(self) -> None:
+        taken: list[int] = []
+        move = ("local n = redis.call('incr', 'turn') redis.call('set', 'turn:' .. n, ARGV[1]) "
+                "return redis.call('rpush', 'turns', n)")
+
+        def work(connection: resp.Connection, n: int) -> None:
+            for _ in range(40):
+                if n % 3 == 0:
+                    self.assertIsInstance(connection.call("INCR", "counter"), int)
+                elif n % 3 == 1:
+                    taken.append(int(connection.call("GETSET", "counter", 0)))
+                else:
+                    self.assertIsInstance(connection.call("EVAL", move, 0, n), int)
+        client = self.connect(0)
+        client.call("SET", "counter", 0)
+        self.together(15, work)
+        self.assertEqual(sum(taken) + int(client.call("GET", "counter")), 200)
+        self.assertEqual(client.call("LRANGE", "turns", 0, -1), [b"%d" % n for n in range(1, 201)])
+
+    def test_a_push_wakes_clients_of_other_servers(self) -> None:
+        pop = self.block(1, "BRPOP", "empty", "list", 0)
+        lowest = self.block(2, "BZPOPMIN", "scores", 0)
+        events = self.block(3, "XREAD", "BLOCK", 0, "STREAMS", "events", "$")
+        self.block(4, "BLPOP", "kept", 0).close()
+        observer = self.connect(4)
+        wait_for("the close", lambda: b"blocked_clients:0" in observer.call("INFO", "clients"))
+        self.connect(0).pipeline(("LPUSH", "list", "a"), ("ZADD", "scores", 2, "b"),
+                                 ("XADD", "events", "5-1", "f", "v"), ("LPUSH", "kept", "c"))
+        self.assertEqual(pop.read(), [b"list", b"a"])
+        self.assertEqual(lowest.read(), [b"scores", b"b", b"2"])
+        self.assertEqual(events.read(), [[b"events", [[b"5-1", [b"f", b"v"]]]]])
+        self.assertEqual(observer.call("LRANGE", "kept", 0, -1), [b"c"])
+
+    def test_subscribers_get_all_messages_in_one_order(self) -> None:
+        exact, pattern, client = self.connect(1), self.connect(2), self.connect(3)
+        self.assertEqual(exact.call("SUBSCRIBE", "news"), [b"subscribe", b"news", 1])
+        self.assertEqual(pattern.call("PSUBSCRIBE", "n*"), [b"psubscribe", b"n*", 1])
+        self.assertEqual(client.call("PUBSUB", "NUMSUB", "news"), [b"news", 1])
+        self.assertEqual(client.call("PUBSUB", "NUMPAT"), 1)
+
+        def publish(connection: resp.Connection, n: int) -> None:
+            for count in range(20):
+                script = ("EVAL", "return redis.call('publish', ARGV[1], ARGV[2])", 0)
+                self.assertIsInstance(
+                    connection.call(*(script if n % 2 else ["PUBLISH"]), "news", f"{n} {count:02}"),
+                    int)
+        client.pipeline(("WATCH", "w"), ("SET", "w", 1), ("MULTI",),
+                        ("PUBLISH", "news", "aborted"), ("EXEC",))
+        self.together(5, publish)
+        messages = [exact.read()[2] for _ in range(100)]
+        self.assertEqual([pattern.read()[3] for _ in range(100)], messages)
+        for n in range(5):
+            self.assertEqual([text for text in messages if text.startswith(b"%d" % n)],
+                             [b"%d %02d" % (n, count) for count in range(20)])
+
+    def test_servers_die_and_no_job_is_lost(self) -> None:
+        pushed: set[bytes] = set()
+        done: set[bytes] = set()
+        stop_pushing, stop = threading.Event(), threading.Event()
+
+        def run(n: int) -> None:
+            count = 0
+            while not (stop_pushing if n < 2 else stop).is_set():
+                with (contextlib.suppress(OSError),
+                      resp.Connection(self.cluster.redis_ports[(n + count) % 5]) as connection):
+                    count += 1
+                    for step in range(20):
+                        job = b"%d %d %d " % (n, count, step) + b"." * 100
+                        if n < 2 and isinstance(connection.call("LPUSH", "jobs", job), int):
+                            pushed.add(job)
+                        elif n >= 2 and isinstance(got := connection.call("BRPOP", "jobs", "0.1"),
+                                                   list):
+                            done.add(got[1])
+        with ThreadPoolExecutor(8) as pool:
+            runs = pool.map(run, range(8))
+            try:
+                for group in sorted(self.cluster.leaders()):
+                    enough = len(done) + 100
+                    wait_for("jobs", lambda: len(done) > enough)
+                    self.cluster.kill(self.cluster.leaders().get(group, 0))
+                    self.cluster.start()
+                stop_pushing.set()
+                # An element whose server died before the reply is delivered after 30 s.
+                wait_for("all jobs", lambda: pushed <= done)
+            finally:
+                stop_pushing.set()
+                stop.set()
+            list(runs)
+
+
+if __name__ == "__main__":
+    fixture.run_tests()

@@ -1,0 +1,127 @@
+#!/usr/bin/python3
+"""Collections and long keys in export, import, backups, the command and the HTTP API."""
+
+import json
+import unittest
+import urllib.request
+
+import comparison
+import fixture
+import resp
+import servers
+from fixture import OPTIONS, wait_for
+from resp import Reply
+
+LONG = b"c/" + b"k" * 4094
+READS = {"string": ["GET"], "hash": ["HGETALL"], "set": ["SMEMBERS"], "list": ["LRANGE", "0", "-1"],
+         "zset": ["ZRANGE", "0", "-1", "WITHSCORES"], "stream": ["XRANGE", "-", "+"]}
+
+
+def fill(client: resp.Connection) -> None:
+    words = [b"%d\xff" % n + b"." * (n % 7 * 100) for n in range(2400)]
+    replies = client.pipeline(
+        ("RPUSH", "c/list", *words), ("SADD", "c/set", *words), ("HSET", "c/hash", *words, *words),
+        ("HSET", "c/large", "a", b"a" * 600_000, "b", b"b" * 600_000),
+        ("ZADD", "c/zset", *(part for n, word in enumerate(words) for part in (n % 9, word))),
+        *(("XADD", "c/stream", f"{n + 1}-0", "f", word) for n, word in enumerate(words[:1100])),
+        ("XADD", "c/empty", "MAXLEN", 0, "9-9", "f", "v"), ("HSET", "c/small", "f", "v"),
+        ("RPUSH", "c/short", "a", "b", "c"), ("EXPIRE", "c/list", 9999),
+        ("SET", LONG[:300], "v"), ("RPUSH", LONG, *words[:50]))
+    fixture.check(not any(isinstance(reply, resp.Error) for reply in replies), replies[:5])
+
+
+def contents(client: resp.Connection) -> dict[bytes, Reply]:
+    found = {}
+    for key in client.call("KEYS", "c/*"):
+        name, *rest = READS[client.call("TYPE", key).text]
+        found[key] = (comparison.canonical(name.encode(), client.call(name, key, *rest)),
+                      client.call("TTL", key) > 0)
+    return found
+
+
+class StoredCollections(unittest.TestCase):
+    maxDiff = 1000
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = cls.enterClassContext(servers.kv739(OPTIONS.build, groups=3))
+        cls.client = cls.enterClassContext(resp.Connection(cls.cluster.redis_ports[1]))
+        cls.redis = cls.enterClassContext(servers.redis())
+        with resp.Connection(cls.redis) as reference:
+            fill(reference)
+            cls.expected = contents(reference)
+
+    def clear(self) -> None:
+        self.cluster.kv739("del", "--prefix", "c/", "--yes")
+        self.assertEqual(self.client.call("KEYS", "c/*"), [])
+
+    def check_contents(self) -> None:
+        found = contents(self.client)
+        self.assertEqual([key[:20] for key in found | self.expected
+                          if found.get(key) != self.expected.get(key)], [])
+        self.assertIsInstance(self.client.call("XADD", "c/empty", "9-9", "f", "v"), resp.Error)
+
+    def import_lines(self, lines: str) -> None:
+        self.clear()
+        (self.cluster.home / "keys.jsonl").write_text(lines)
+        self.cluster.kv739("import", "keys.jsonl")
+        self.check_contents()
+
+    def test_import_from_redis_and_export(self) -> None:
+        self.clear()
+        self.cluster.kv739("import", f"redis://127.0.0.1:{self.redis}")
+        self.check_contents()
+        self.import_lines(self.cluster.kv739("export", "--prefix", "c/").stdout)
+        self.client.call("LPOP", "c/list")
+        summary = json.loads(self.cluster.kv739("--json", "import", "--if-absent",
+                                                "keys.jsonl").stdout)
+        self.assertEqual((summary["written"], summary["existing"]), (0, len(self.expected)))
+        self.assertEqual(self.client.call("LLEN", "c/list"), 2399)
+        self.assertIn("jsonl", self.cluster.kv739("export", "--format", "csv", "--prefix", "c/list",
+                                                  may_fail=True).stderr)
+
+    def test_a_backup_has_the_pages_of_its_base_and_of_later_changes(self) -> None:
+        self.clear()
+        self.client.call("SADD", "c/set", b"0\xff", b"1\xff" + b"." * 100, b"6\xff" + b"." * 600)
+        create = ["backup", "create", "saved", "--name", "saved", "--keep-feed"]
+        self.cluster.kv739(*create)
+        fill(self.client)
+        self.cluster.kv739(*create)
+        self.cluster.kv739("backup", "verify", "saved")
+        self.client.pipeline(("LTRIM", "c/list", 5, 9), ("DEL", "c/zset"), ("SET", "c/hash", 1))
+        self.cluster.kv739("restore", "saved", "--replace")
+        self.check_contents()
+        self.import_lines(self.cluster.kv739("export", "--from", "saved").stdout)
+
+    def test_the_command_and_http_show_pages_of_elements(self) -> None:
+        self.clear()
+        self.client.pipeline(("ZADD", "c/z", *(n // 2 for n in range(2, 1002))), ("SET", LONG, 1))
+        page = self.cluster.kv739("get", "c/z", "--offset", "7", "--count", "2")
+        self.assertEqual(page.stdout, "8\t8\n9\t9\n")
+        self.assertIn("--offset 9", page.stderr)
+        self.assertEqual(self.cluster.kv739("get", "--elements", LONG.decode()).stdout, "1\n")
+        self.assertEqual(self.cluster.kv739("scan", "c/").stdout, "c/z\t(a zset)\n")
+        url = f"http://127.0.0.1:{self.cluster.redis_ports[0] - 1}/v1/"
+        with urllib.request.urlopen(url + "elements/c/z?offset=499") as response:
+            found = json.load(response)
+        self.assertEqual((found["type"], found["size"], found["elements"]),
+                         ("zset", 500, [["500", "500"]]))
+        for query, count in (("", 1), ("&long_keys", 2)):
+            with urllib.request.urlopen(url + "folders?prefix=c/" + query) as response:
+                self.assertEqual(len(json.load(response)["keys"]), count)
+
+    def test_a_full_namespace_accepts_pops_and_a_deletion_frees_its_pages(self) -> None:
+        def used() -> int:
+            shown = self.cluster.kv739("--json", "namespace", "list").stdout
+            return int(json.loads(shown)["namespaces"][0]["bytes"])
+        self.cluster.kv739("namespace", "add", "small", "--prefix", "small/", "--max-bytes", "200KiB")
+        push = ("RPUSH", "small/q", *[b"j" * 300] * 100)
+        wait_for("the quota", lambda: "OOM" in repr(self.client.call(*push)))
+        self.assertEqual(self.client.call("LPOP", "small/q"), b"j" * 300)
+        self.assertEqual(self.client.call("BRPOP", "small/q", 0), [b"small/q", b"j" * 300])
+        self.assertEqual(self.client.call("DEL", "small/q"), 1)
+        wait_for("the pages to go", lambda: used() == 0)
+
+
+if __name__ == "__main__":
+    fixture.run_tests()

@@ -1,0 +1,104 @@
+// Collections with tiny pages among other writers, and blocking pops.
+#include <gmock/gmock.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "tests/unit/server/redis/session_fixture.h"
+
+namespace kv739::redis {
+namespace {
+
+using ::testing::AnyOf;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+class QueueTest : public ::testing::Test {
+ protected:
+  std::string Run(TestConnection& connection, const std::string& line) {
+    connection.Send({line});
+    EXPECT_TRUE(backend_.RunUntil([&] { return !connection.replies.empty(); }));
+    return connection.Take().at(0);
+  }
+  std::string Other(const std::string& line) { return Run(*other_, line); }
+
+  // Runs `line` on the other server just before the request with this number.
+  void Interleave(size_t request, const std::string& line) {
+    backend_.requests.clear();
+    backend_.intercept = [=, this, done = false](const kv::Request&) mutable {
+      if (backend_.requests.size() == request && !std::exchange(done, true)) {
+        Other(line);
+      }
+      return std::optional<kv::Result>();
+    };
+  }
+
+  FakeBackend backend_;
+  TestServer first_{&backend_, {.page_bytes = 96, .server_id = 256}};
+  TestServer second_{&backend_, {.page_bytes = 96, .server_id = 512}};
+  std::unique_ptr<TestConnection> client_ = first_.Connect();
+  std::unique_ptr<TestConnection> other_ = second_.Connect();
+};
+
+TEST_F(QueueTest, AReadSeesATreeOfOneInstant) {
+  for (size_t request = 2; request < 5; ++request) {
+    std::string push = "RPUSH q";
+    for (int n = 0; n < 400; ++n) absl::StrAppend(&push, " ", n);
+    backend_.intercept = nullptr;
+    Other("DEL q");
+    Other(push);
+    Interleave(request, "LPOP q 200");
+    EXPECT_THAT(Run(*client_, "LINDEX q 100"), AnyOf("$3 100", "$3 300"));
+  }
+}
+
+// The fake grants every reservation, as a leader does after one has expired.
+TEST_F(QueueTest, AScriptThatOnlyReadsSeesOneInstant) {
+  Other("MSET a 1 b 1");
+  Interleave(2, "MSET a 2 b 2");
+  EXPECT_THAT(Run(*client_, "EVAL GET_a;MGET_a_b 0"),
+              AnyOf("*2 $1 1 $1 1", "*2 $1 2 $1 2"));
+  Other("MSET a 1 b 1");
+  Other("RPUSH q x");
+  Interleave(2, "MSET a 2 b 2");
+  EXPECT_THAT(Run(*client_, "EVAL MGET_a_b 1 a"),
+              AnyOf("*2 $1 1 $1 1", "*2 $1 2 $1 2"));
+}
+
+TEST_F(QueueTest, BlockedClientsAreServedInOrderOfArrival) {
+  const auto later = first_.Connect();
+  for (TestConnection* blocked : {client_.get(), later.get()}) {
+    blocked->Send({"BLPOP p q 0"});
+    backend_.RunUntilIdle();
+    EXPECT_THAT(blocked->Take(), IsEmpty());
+  }
+  Other("RPUSH q 1 2 3");
+  backend_.RunUntilIdle();
+  EXPECT_THAT(client_->Take(), ElementsAre("*2 $1 q $1 1"));
+  EXPECT_THAT(later->Take(), ElementsAre("*2 $1 q $1 2"));
+  EXPECT_EQ(Other("LPOP q 5"), "*1 $1 3");
+  EXPECT_THAT(backend_.keys, IsEmpty());
+}
+
+TEST_F(QueueTest, AnElementReturnsIfItsReplyDoesNotArrive) {
+  Other("RPUSH q 1 2");
+  client_->acknowledges = false;
+  EXPECT_EQ(Run(*client_, "BLPOP q 0"), "*2 $1 q $1 1");
+  client_.reset();
+  backend_.RunUntilIdle();
+  EXPECT_EQ(Other("LRANGE q 0 -1"), "*2 $1 1 $1 2");
+}
+
+TEST_F(QueueTest, AnElementIsDeliveredAgainIfItsServerSaysNothing) {
+  Other("RPUSH q 1");
+  client_->acknowledges = false;
+  EXPECT_EQ(Run(*client_, "BLPOP q 0"), "*2 $1 q $1 1");
+  EXPECT_EQ(Other("BLPOP q 1"), "*-1");
+  backend_.time += absl::Seconds(31);
+  EXPECT_EQ(Other("BLPOP q 1"), "*2 $1 q $1 1");
+}
+
+}  // namespace
+}  // namespace kv739::redis
