@@ -131,8 +131,10 @@ std::string Disaster::Run() {
     }
   }
   Pass(2 * kSecond);
+  // During a recovery, all groups begin to count from the same floor.
+  const kv::Version earlier = workload_.highest_acknowledged();
   Recover();
-  workload_.ExpectHigherVersions();
+  workload_.ExpectVersionsAbove(earlier);
   for (const auto step :
        {&Disaster::CheckOwners, &Disaster::CheckKeys, &Disaster::OpenLostSlots,
         &Disaster::CheckLostAreIgnored, &Disaster::BringBackLost}) {

@@ -62,7 +62,9 @@ void DisasterWorkload::Write() {
     if (result.ok() && alone) {
       highest_ = std::max(highest_, result.version);
       if (result.version <= floor) {
-        world_->checks().Fail("P32 a version is not above all earlier ones");
+        world_->checks().Fail(absl::StrCat("P32 version ", result.version,
+                                           " is not above the earlier ",
+                                           floor));
       }
     }
     world_->queue().Add(

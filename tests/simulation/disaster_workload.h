@@ -22,8 +22,8 @@ class DisasterWorkload {
   void Start();
   void StopMoves() { moves_ = false; }
   void Stop() { stopped_ = true; }
-  // Later writes must have higher versions than all that were acknowledged.
-  void ExpectHigherVersions() { floor_ = highest_; }
+  kv::Version highest_acknowledged() const { return highest_; }
+  void ExpectVersionsAbove(kv::Version floor) { floor_ = floor; }
   // The highest session id that any client has used in the group.
   kv::SessionId LastSession(raft::GroupId group) const;
 
