@@ -32,12 +32,14 @@ std::string InMebibytes(double bytes) {
   return absl::StrFormat("%.1f MiB", bytes / (1 << 20));
 }
 
-absl::Status CheckLimits(const RestoredKey& key,
+// `was_long`: in the backup. A new prefix must not put a key out of the reach
+// of its clients.
+absl::Status CheckLimits(const RestoredKey& key, bool was_long,
                          const kv::ClusterFacts& target) {
   const kv::RequestLimits limits{.max_key_bytes = target.max_key_bytes,
                                  .max_value_bytes = target.max_value_bytes,
                                  .portable_keys = target.portable_keys,
-                                 .extended = true};
+                                 .extended = was_long};
   const absl::string_view owner = kv::OwnerOfKey(key.key);
   const bool is_tree = kv::IsPageKey(key.key) || kv::IsCollection(key.type);
   absl::Status status =
@@ -271,7 +273,10 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
             survey.example = std::string(kv::OwnerOfKey(key.key));
           }
         }
-        return CheckLimits(key, target);
+        const size_t old_size = kv::OwnerOfKey(key.key).size() -
+                                description_.prefix.size() +
+                                source_prefix_.size();
+        return CheckLimits(key, old_size > kv::kMaxKeyBytes, target);
       });
   if (!status.ok()) return Advise(status);
   if (point_.verified && of_point.all != chain_.newest_counted->checksum.all) {

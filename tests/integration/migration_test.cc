@@ -260,12 +260,11 @@ TEST_F(MigrationTest, FromRedis) {
   data["redis/largest"] = std::string(KV739_MAX_VALUE - 1, '\0') + "x";
   EXPECT_THAT(Kv739({"import", redis.url(), "--dry-run"}).error,
               AllOf(HasSubstr("database 3 has 1 key"),
-                    HasSubstr("1 key of type list ('redis/list')"),
-                    HasSubstr("1261 keys to import, 1 left out")));
+                    HasSubstr("1262 keys to import")));
 
   // The value is larger than any reply that the command accepts.
   redis.Run(absl::StrCat("SETRANGE redis/huge 40000000 x\nSET \"\" 1\nSET ",
-                         std::string(257, 'k'),
+                         std::string(4099, 'k'),
                          " 1\nSET redis/late 1 EX 400000000\n"));
   redis.Run(
       "EVAL \"redis.call('HSET', KEYS[1], 'f', string.rep('x', 4e7))\" 1 "
@@ -274,16 +273,17 @@ TEST_F(MigrationTest, FromRedis) {
   EXPECT_EQ(Kv739({"get", "redis/all"}).code, kNo);
   const nlohmann::json all =
       Import({redis.url(), "--skip-bad", redis.Path("bad")});
-  EXPECT_EQ(all["written"], 1261);
+  EXPECT_EQ(all["written"], 1262);
   EXPECT_EQ(all["bad"], 5);
-  EXPECT_EQ(all["other_types"], nlohmann::json({{"list", 1}}));
+  EXPECT_EQ(all["other_types"], nlohmann::json::object());
+  EXPECT_EQ(Kv739({"get", "redis/list"}).output, "a\n");
   const Words bad =
       absl::StrSplit(ReadFile(redis.Path("bad")), '\n', absl::SkipEmpty());
   EXPECT_THAT(bad, ::testing::UnorderedElementsAre(
                        HasSubstr("the value has 40000001 bytes"),
                        HasSubstr("the value has 40000007 bytes"),
                        HasSubstr("the key is empty"),
-                       HasSubstr("the key has 257 bytes"),
+                       HasSubstr("the key has 4099 bytes"),
                        HasSubstr("the time to live is 4629 days")));
   ExpectStored(data);
   ExpectAnHourToLive("redis/brief");

@@ -191,7 +191,8 @@ absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position) {
   uint64_t slot = 0;
   std::optional<std::string> from = KeyFromHex(halves.second);
   if (!ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
-      !absl::StrContains(word, '-') || !from) {
+      !absl::StrContains(word, '-') || !from ||
+      from->size() > kv::kMaxKeyBytes) {
     return Wrong(
         "invalid cursor; use the cursor that the previous page returned");
   }

@@ -106,7 +106,7 @@ struct Conditions {
 Conditions ConditionsOf(const http::Request& request);
 std::string ETag(uint64_t version);
 
-// None unless `digits` is at most a key's length of bytes in hexadecimal.
+// None unless `digits` is at most a long key's length of bytes in hexadecimal.
 std::optional<std::string> KeyFromHex(absl::string_view digits);
 
 // Where a page begins, as one word for URLs. "" is the beginning.

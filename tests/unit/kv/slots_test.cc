@@ -206,7 +206,7 @@ TEST(Slots, APageBringsWhatBelongsToTheMove) {
   page.last_version = kMaxForeignVersion + 1;
   EXPECT_THAT(Refusal(coming, page), HasSubstr("exceeds the limits"));
   page = Page(4, 0, 9);
-  page.cursor = std::string(1000, 'x');
+  page.cursor = std::string(2 * kMaxStoredKeyBytes, 'x');
   EXPECT_THAT(Refusal(coming, page), HasSubstr("exceeds the limits"));
 }
 

@@ -165,6 +165,7 @@ absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
     if (asks_expiries && hash->fields > 0) connection_.Queue(expiries);
   }
   for (Entry* hash : hashes) {
+    bool values_fit = true;
     for (size_t n = 0; n < hash->fields; ++n) {
       const absl::StatusOr<Reply> reply = connection_.Receive();
       if (!reply.ok()) return reply.status();
@@ -172,12 +173,13 @@ absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
         return UnexpectedForKey("HSTRLEN", hash->record, **reply);
       }
       hash->size += BytesInHash(static_cast<size_t>((*reply)->integer));
+      values_fit = values_fit && (*reply)->integer <= kv::kMaxValueBytes;
     }
     if (hash->fields == 0) {
       hash->Omit(Omission::kVanished);
       continue;
     }
-    const bool is_large = hash->size > kv::kMaxValueBytes;
+    const bool is_large = values_fit && hash->size > kv::kMaxValueBytes;
     if (is_large) hash->record.type = kv::ValueType::kLargeHash;
     hash->CheckSize(is_large ? 0 : hash->size);
     if (!asks_expiries) continue;

@@ -79,7 +79,9 @@ class TestConnection : public Session::Output {
   void OnProgress() override {}
   void Abort(absl::string_view why) override { replies.emplace_back(why); }
   uint64_t added_bytes() const override { return 1; }
-  uint64_t AcknowledgedBytes() override { return acknowledges ? 1 : 0; }
+  uint64_t AcknowledgedBytes() override {
+    return acknowledges ? UINT64_MAX : 0;
+  }
 
   // One pipeline. Words are separated by spaces; "_" in a word is a space.
   void Send(const std::vector<std::string>& lines) const {

@@ -2,6 +2,7 @@
 // replies to single commands are compared with Redis in tests/redis/.
 #include <gmock/gmock.h>
 
+#include <functional>
 #include <random>
 
 #include "absl/algorithm/container.h"
@@ -91,8 +92,9 @@ TEST_F(SessionTest, PipelinesEqualTheirCommandsOneByOne) {
 TEST_F(SessionTest, ACommandThatDoesNothingWritesNothing) {
   backend_.Put("k", "v");
   EXPECT_THAT(Pipeline({"SETNX k w", "PERSIST k", "HDEL h f"}), Each(":0"));
-  ASSERT_EQ(backend_.requests.size(), 1u);
-  EXPECT_FALSE(backend_.requests[0].IsWrite());
+  ASSERT_EQ(backend_.requests.size(), 2u);  // a reservation, and its end
+  EXPECT_TRUE(
+      absl::c_none_of(backend_.requests, std::mem_fn(&kv::Request::IsWrite)));
 }
 
 TEST_F(SessionTest, AHashKeepsItsExpiryExactly) {
@@ -273,12 +275,13 @@ TEST_F(SessionTest, AScriptThatOnlyReadsSeesOneInstant) {
 }
 
 TEST_F(SessionTest, ManyKeysGoInPartsOrAreRejected) {
-  EXPECT_THAT(Do(WithKeys("MSET", 1001, " v")), HasSubstr("at most 1000 keys"));
+  EXPECT_THAT(Do(WithKeys("MSET", 16385, " v")),
+              HasSubstr("at most 16384 keys"));
   EXPECT_THAT(Pipeline({"SET k2400 v", WithKeys("MSET", 1000, " v")}),
               Each("+OK"));
-  EXPECT_THAT(Do(WithKeys("MGET", 2500)), StartsWith("*2500 $1 v $1 v"));
-  EXPECT_EQ(Do(WithKeys("EXISTS", 2500)), ":1001");
-  EXPECT_THAT(Pipeline({WithKeys("DEL", 2500), "PING"}),
+  EXPECT_THAT(Do(WithKeys("MGET", 17000)), StartsWith("*17000 $1 v $1 v"));
+  EXPECT_EQ(Do(WithKeys("EXISTS", 17000)), ":1001");
+  EXPECT_THAT(Pipeline({WithKeys("DEL", 17000), "PING"}),
               ElementsAre(":1001", "+PONG"));
 }
 
@@ -453,7 +456,7 @@ TEST_F(SessionTest, AFullOutputStopsAPipelineUntilItIsRead) {
 TEST_F(SessionTest, KeysThatCannotExistAreMissing) {
   Pipeline({"SELECT 1", "SET k secret", "SELECT 0"});
   for (const std::string& key :
-       {std::string(257, 'k'), std::string(), StoredKey(1, "k")}) {
+       {std::string(4097, 'k'), std::string(), StoredKey(1, "k")}) {
     EXPECT_THAT(Pipeline({"GET " + key, "DEL " + key, "SET " + key + " v"}),
                 ElementsAre("$-1", ":0", StartsWith("-ERR")));
   }
