@@ -134,11 +134,12 @@ Request CollectionRun::ReadRoot() {
 
 absl::Status CollectionRun::Send(const Transaction& transaction) {
   absl::StatusOr<Request> request = TransactionRequest(transaction, Extend());
-  if (request.ok()) next_ = *std::move(request);
-  return request.status();
+  if (!request.ok()) return request.status();
+  next_ = *std::move(request);
+  return absl::OkStatus();
 }
 
-absl::Status CollectionRun::Add(Result result) {
+absl::Status CollectionRun::Add(Result&& result) {
   constexpr int kMostConflicts = 1000;
   if (result.code == Code::kValueTooLarge && asked_.size() > 1 && !commits_) {
     Transaction fewer = *next_.As<Transaction>();

@@ -60,7 +60,7 @@ class CollectionRun final : private PageSource {
   const Request& Next() const { return next_; }
   // NOT_FOUND if the key does not exist, FAILED_PRECONDITION if it has another
   // type, ABORTED if it keeps changing, DATA_LOSS, or the result's failure.
-  absl::Status Add(Result result);
+  absl::Status Add(Result&& result);
   // Instead of the first request, if the caller has read the key.
   absl::Status StartAt(Item root) {
     root_ = std::move(root);

@@ -1,6 +1,7 @@
 #include "kv/request/transaction.h"
 
 #include <algorithm>
+#include <bit>
 #include <memory>
 #include <utility>
 
@@ -87,7 +88,16 @@ absl::Status ValidateTotals(const Transaction& transaction, bool extended) {
                      comparisons > steps ? " comparisons" : " operations",
                      "; the limit is ", max_steps));
   }
+  // An extended one can have enough parts for their encoding to matter.
   size_t bytes = 0;
+  if (extended) {
+    bytes = 16 * transaction.size();
+    for (const std::vector<Step>& branch : transaction.branches) {
+      for (const Step& step : branch) {
+        bytes += kMaxVarintBytes * std::popcount(step.options.mask());
+      }
+    }
+  }
   const auto exceeds = [&](const auto& part) {
     bytes += part.key.size() + part.value.size();
     return bytes > max_bytes;

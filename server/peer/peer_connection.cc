@@ -101,7 +101,7 @@ absl::Status PeerConnection::Greet(const PeerIdentity& identity) {
     link_ = *std::move(link);
     link_->queue_bytes += queue_bytes_;
   }
-  parser_.set_max_payload(kMaxFramePayload);
+  parser_.set_max_payload(kMaxPayload);
   parser_.KeepLargeBuffer();
   if (!expected_) {
     PeerIdentity own = own_;
@@ -384,8 +384,11 @@ void PeerConnection::Announce(bool anyway) {
   Put(FrameType::kBatch, &frame, 0, false);
 }
 
+// An entry that exceeds the whole queue must get through too.
 bool PeerConnection::HasRoom(uint64_t bytes) const {
-  return !closed_ && queue_bytes_ + kQueueOverhead + bytes <= max_queue_bytes_;
+  return !closed_ &&
+         (queue_bytes_ == 0 ||
+          queue_bytes_ + kQueueOverhead + bytes <= max_queue_bytes_);
 }
 
 void PeerConnection::Put(FrameType type, OutgoingFrame* frame,

@@ -87,9 +87,10 @@ class PeerConnection : public Poller::Watcher,
   static constexpr absl::Duration kMaxSilence = absl::Seconds(13);
   static constexpr absl::Duration kMaxGreeting = absl::Seconds(5);
   // A frame takes messages up to the first of these, and whole ones: together
-  // they stay below kMaxFramePayload.
+  // they stay below the last.
   static constexpr uint64_t kMaxBatchBytes = 4 << 20;
-  static constexpr uint64_t kMaxMessageBytes = 12 << 20;
+  static constexpr uint64_t kMaxMessageBytes = kMaxNodeMessageBytes;
+  static constexpr uint32_t kMaxPayload = 32 << 20;
 
   // `expected` is the peer that was called; none on the accepting side. The
   // stream is connected and does not block.

@@ -44,8 +44,9 @@ struct NodeMessage {
   std::string payload;
 };
 // Larger ones are dropped by the sender and end the stream at the receiver.
-// Below feature level 5 it is 1 MiB, which only transactions exceed.
-inline constexpr uint64_t kMaxNodeMessageBytes = 8 << 20;
+// It holds the largest transaction with its results. Below feature level 11 it
+// is 8 MiB, and below level 5 it is 1 MiB.
+inline constexpr uint64_t kMaxNodeMessageBytes = 24 << 20;
 
 class Transport {
  public:

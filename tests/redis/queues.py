@@ -54,6 +54,18 @@ class Queues(unittest.TestCase):
         self.assertEqual(sum(taken) + int(client.call("GET", "counter")), 200)
         self.assertEqual(client.call("LRANGE", "turns", 0, -1), [b"%d" % n for n in range(1, 201)])
 
+    def test_the_largest_commands_succeed(self) -> None:
+        client, large = self.connect(2), b"x" * 1_024_000
+        self.assertEqual(client.call("RPUSH", "large", *[large] * 16), 16)
+        for other in ("a", "b", "c"):  # most are in another group
+            self.assertEqual(client.pipeline(("MULTI",), ("SET", other, 1), ("DEL", "large"),
+                                             ("RPUSH", "large", *[large] * 16), ("EXEC",))[-1],
+                             [resp.OK, 1, 16])
+        self.assertEqual(client.call("RPUSH", "large", *[large] * 17).code, "ERR")
+        self.assertEqual(client.call("DEL", "large", *(b"%04096d" % n for n in range(5000))), 1)
+        script = "for n = 1, 6005 do redis.call('incr', 'n' .. n) end return 1"
+        self.assertEqual(client.call("EVAL", script, 0), 1)
+
     def test_a_push_wakes_clients_of_other_servers(self) -> None:
         pop = self.block(1, "BRPOP", "empty", "list", 0)
         lowest = self.block(2, "BZPOPMIN", "scores", 0)

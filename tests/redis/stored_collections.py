@@ -114,7 +114,8 @@ class StoredCollections(unittest.TestCase):
         def used() -> int:
             shown = self.cluster.kv739("--json", "namespace", "list").stdout
             return int(json.loads(shown)["namespaces"][0]["bytes"])
-        self.cluster.kv739("namespace", "add", "small", "--prefix", "small/", "--max-bytes", "200KiB")
+        self.cluster.kv739("namespace", "add", "small", "--prefix", "small/",
+                           "--max-bytes", "200KiB")
         push = ("RPUSH", "small/q", *[b"j" * 300] * 100)
         wait_for("the quota", lambda: "OOM" in repr(self.client.call(*push)))
         self.assertEqual(self.client.call("LPOP", "small/q"), b"j" * 300)

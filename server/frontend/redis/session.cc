@@ -225,9 +225,12 @@ Call Session::CallOf(Pending next) {
 
 void Session::RunOnKeys(Pending next) {
   started_bytes_ += next.bytes;
-  const bool splits = next.command->Has(Command::kSplittable) &&
-                      next.arguments.size() - 1 > kv::kMaxTransactionSteps &&
-                      next.arguments.size() - 1 > services_->options.max_keys();
+  const size_t keys = next.arguments.size() - 1;
+  const bool splits =
+      next.command->Has(Command::kSplittable) &&
+      keys > kv::kMaxTransactionSteps &&
+      (keys > services_->options.max_keys() ||
+       4 * (next.bytes + 16 * keys) > services_->options.max_written_bytes());
   Job job;
   job.calls.push_back(CallOf(std::move(next)));
   job.calls[0].removed = 0;

@@ -116,9 +116,14 @@ void LockQueue::Settle() {
   }
 }
 
-void LockQueue::Unreserve(const kv::Prepared* prepared) {
-  reserved_.Remove(prepared);
-  OnReleased(prepared->keys);
+void LockQueue::Unreserve(absl::Span<const kv::Prepared* const> all) {
+  std::vector<kv::KeyUse> keys;
+  for (const kv::Prepared* prepared : all) {
+    reserved_.Remove(prepared);
+    if (waiters_.empty()) continue;
+    keys.insert(keys.end(), prepared->keys.begin(), prepared->keys.end());
+  }
+  OnReleased(keys);
 }
 
 void LockQueue::OnReleased(const std::vector<kv::KeyUse>& keys) {

@@ -19,6 +19,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/functional/function_ref.h"
+#include "absl/types/span.h"
 #include "kv/transaction/intents.h"
 
 namespace kv739::server {
@@ -59,7 +60,9 @@ class LockQueue {
   size_t size() const { return waiters_.size(); }
 
   void Add(Claim claim);
-  void Unreserve(const kv::Prepared* prepared);
+  void Unreserve(const kv::Prepared* prepared) { Unreserve({&prepared, 1}); }
+  // Waiters are reviewed once, and not for each.
+  void Unreserve(absl::Span<const kv::Prepared* const> all);
   // The intents on these keys may be gone.
   void OnReleased(const std::vector<kv::KeyUse>& keys);
   // Grants what was overlooked. Rejects what is near its deadline, and what has

@@ -109,10 +109,12 @@ void Reservations::Release(kv::Age holder) {
   found->second.keys.clear();
   found->second.released = true;
   if (found->second.waiting == 0) holders_.erase(found);
+  std::vector<const kv::Prepared*> all;
   for (const auto& part : parts) {
     keys_ -= part->keys.size();
-    context_.locks().Unreserve(part.get());
+    all.push_back(part.get());
   }
+  context_.locks().Unreserve(all);
 }
 
 void Reservations::Sweep() {

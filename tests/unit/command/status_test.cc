@@ -215,6 +215,13 @@ TEST_F(StatusTest, AHungServerCostsItsOwnDeadlineAndNoMore) {
   EXPECT_EQ(status["groups"][0]["can_lose"], 0);
 }
 
+TEST_F(StatusTest, ManyDeadServersOfALargeClusterShareARow) {
+  std::vector<Kind> kinds(45, kDown);
+  kinds[0] = kUp;
+  Start(kinds);
+  EXPECT_THAT(Kv739({"status"}).out, HasSubstr("with such a note not shown"));
+}
+
 TEST_F(StatusTest, NobodyAnswers) {
   Start({kDown, kDown, kDown});
   const Ran ran = Kv739({"status"});
