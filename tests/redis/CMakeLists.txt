@@ -31,6 +31,6 @@ target_link_libraries(hiredis_program PRIVATE PkgConfig::HIREDIS)
 add_dependencies(kv739_cluster_tests hiredis_program)
 kv739_redis_test(redis_clients integration clients/run.py quick)
 kv739_redis_test(redis_clients_long "integration;long" clients/run.py frameworks)
-kv739_redis_test(redis_job_loss_long "fault;long" job_loss.py --jobs 20000 --stores kv739)
+kv739_redis_test(redis_job_loss_long "fault;long" job_loss.py --jobs 10000 --kills 3 --stores kv739)
 
 kv739_limit_clusters()

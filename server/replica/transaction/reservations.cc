@@ -76,7 +76,6 @@ void Reservations::OnClaimed(Operation request,
   }
   keys_ -= part->keys.size();
   if (outcome == LockQueue::Outcome::kConflict) {
-    KV739_PROBE(server_reservation_avoids_a_deadlock);
     return context_.Answer(request, kv::ResultOfTransaction(kv::kElse, {}));
   }
   context_.Answer(request,

@@ -6,6 +6,7 @@ require "sidekiq"
 Sidekiq.redis = JSON.parse(ENV["CONNECTION"], symbolize_names: true)
 Sidekiq.logger.level = :error
 $stdout.sync = true
+Redis.silence_deprecations = true
 
 class Report
   include Sidekiq::Worker
@@ -16,11 +17,11 @@ class Report
 end
 
 unless Sidekiq.server?
-  4.times.map do |first|
+  8.times.map do |first|
     Thread.new do
-      first.step(ARGV[0].to_i - 1, 4) do |number|
-        Report.perform_async(number)
-        Report.new.perform(number)
+      (first...ARGV[0].to_i).step(8).each_slice(5) do |numbers|
+        Sidekiq::Client.push_bulk("class" => Report, "args" => numbers.zip)
+        numbers.each { |number| Report.new.perform(number) }
       rescue Redis::BaseError
         sleep 0.05
         retry

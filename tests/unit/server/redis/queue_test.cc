@@ -54,17 +54,22 @@ TEST_F(QueueTest, AReadSeesATreeOfOneInstant) {
   }
 }
 
-// The fake grants every reservation, as a leader does after one has expired.
-TEST_F(QueueTest, AScriptThatOnlyReadsSeesOneInstant) {
-  Other("MSET a 1 b 1");
-  Interleave(2, "MSET a 2 b 2");
-  EXPECT_THAT(Run(*client_, "EVAL GET_a;MGET_a_b 0"),
-              AnyOf("*2 $1 1 $1 1", "*2 $1 2 $1 2"));
-  Other("MSET a 1 b 1");
-  Other("RPUSH q x");
-  Interleave(2, "MSET a 2 b 2");
-  EXPECT_THAT(Run(*client_, "EVAL MGET_a_b 1 a"),
-              AnyOf("*2 $1 1 $1 1", "*2 $1 2 $1 2"));
+// A read that reserves does not confirm the leadership.
+TEST_F(QueueTest, AScriptThatWritesNothingIgnoresADeposedLeader) {
+  Other("SET k new");
+  bool deposed = true;
+  backend_.intercept =
+      [&](const kv::Request& read) -> std::optional<kv::Result> {
+    if (read.reserve() != kv::Extension::Reserve::kWait ||
+        !std::exchange(deposed, false)) {
+      return std::nullopt;
+    }
+    kv::BranchOutcome stale;
+    stale.results.push_back({{.value = "old", .version = 1}, true});
+    return kv::ResultOfTransaction(kv::kThen, stale);
+  };
+  EXPECT_EQ(Run(*client_, "EVAL GET_k 1 k"), "$3 new");
+  EXPECT_FALSE(deposed);
 }
 
 TEST_F(QueueTest, BlockedClientsAreServedInOrderOfArrival) {
