@@ -144,6 +144,23 @@ async function valueViews() {
   }
 }
 
+// tests/redis/stored_collections.py has stored these keys.
+async function elements() {
+  await visit('keys');
+  await type('#key', 'c/z');
+  await click('#read');
+  await shows('#outcome', /^A zset with 500 elements/);
+  await click('#later-elements');
+  await shows('#value-view', /^100\s+"101" "101"/);
+  await click('#earlier-elements');
+  await shows('#value-view', /^0\s+"1" "1"/);
+  await type('#prefix', 'c/');
+  await click('#find button');
+  await showsAll('#list .key', ['k'.repeat(4094), 'z']);
+  await click('#list .key');
+  await shows('#outcome', /^A string with 1 element/);
+}
+
 async function folders() {
   await Promise.all([put('shop/b', '1'), put('shop/a', '22'), put('shop/orders/1', 'x'), put('shop/orders/2', 'y'),
                      fetch(`${base}/v1/kv/shop/%ff/%fe`, {method: 'PUT', body: new Uint8Array([255])})]);
@@ -422,7 +439,7 @@ async function look(view, text) {
   await shows('main', text);
 }
 
-const STEPS = {overview, servers, groups, keys, namespaces, events, backups, phone, 'sign-in': signIn, faults, down, look};
+const STEPS = {elements, overview, servers, groups, keys, namespaces, events, backups, phone, 'sign-in': signIn, faults, down, look};
 
 try {
   await open(`${base}/`);

@@ -3,7 +3,7 @@
 require "json"
 require "sidekiq"
 
-Sidekiq.redis = JSON.parse(ENV["CONNECTION"], symbolize_names: true)
+Sidekiq.redis = JSON.parse(ENV["CONNECTION"], symbolize_names: true).merge(size: 30)
 Sidekiq.logger.level = :error
 $stdout.sync = true
 Redis.silence_deprecations = true
