@@ -222,7 +222,7 @@ absl::Status PeerConnection::OnFrame(const Frame& frame) {
       }
       const auto identity = DecodeHelloPayload(frame.payload);
       if (!identity.ok()) return identity.status();
-      const absl::Status status = Greet(*identity);
+      absl::Status status = Greet(*identity);
       if (!status.ok()) return status;
       HearEpoch(frame.map_epoch);
       return absl::OkStatus();
