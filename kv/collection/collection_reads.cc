@@ -62,7 +62,7 @@ Collection::Leaf Collection::Locate(Tree tree, uint64_t rank, bool waits,
   return leaf;
 }
 
-// Asks for the missing pages among about so many bytes, without waiting.
+// Asks for the missing pages within about `bytes`, without waiting.
 void Collection::Prefetch(Span span, size_t bytes) {
   Node scratch;
   for (size_t seen = 0; span.count > 0 && seen < bytes; seen += page_bytes_) {

@@ -26,7 +26,7 @@ void Reservations::OnRequest(Operation request) {
   context_.Answer(request, kv::ResultOfTransaction(kv::kThen, {}));
 }
 
-// Whoever has a root has its pages.
+// The reservation of a root covers its pages.
 void Reservations::Take(Operation request) {
   const std::shared_ptr<const kv::SlotTable> table = context_.machine().slots();
   if (table == nullptr || keys_ >= kMaxReservedKeys) {

@@ -1,6 +1,6 @@
 // The tree of pages against plain containers, and its stored format.
 //
-//   KV739_WRITE_FIXTURE=1  writes tests/fixtures/collections_1 anew.
+//   KV739_WRITE_FIXTURE=1  rewrites tests/fixtures/collections_1.
 #include "kv/collection/collection.h"
 
 #include <gtest/gtest.h>
