@@ -129,6 +129,11 @@ void Engine::Begin(const OperationPtr& operation) {
       static_cast<uint32_t>(router_.MemberCount(operation->group));
   operation->backoff = kFirstBackoff;
   operation->try_timeout = kFirstTryTimeout;
+  if (request.IsRedisBatch()) [[unlikely]] {
+    // In time to hear that it is still running.
+    operation->try_timeout = std::clamp((operation->deadline - now_) / 2,
+                                        kFirstBackoff, kFirstTryTimeout);
+  }
   if (operation->request.IsWrite()) {
     BeginWrite(operation);
   } else {
@@ -538,13 +543,19 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     queue.tags.pop_front();
     --queue.alive;
     attempt.sent = true;
+    const kv::Request& request = attempt.operation->request;
+    const bool settles = request.IsRedisBatch() && InDoubt(*attempt.operation);
+    const Instant deadline = request.needs_outcome
+                                 ? EndOf(*attempt.operation)
+                                 : attempt.operation->deadline;
     ++attempt.operation->doubt;
-    stats_.bytes_sent += attempt.operation->request.bytes();
+    stats_.bytes_sent += request.bytes();
     Outgoing& out = batch.emplace_back();
     out.tag = tag;
     out.operation = attempt.operation;
     out.identity = attempt.identity;
-    out.deadline = attempt.operation->deadline;
+    out.deadline = deadline;
+    out.settles = settles && !KV739_PLANTED(Y6_batch_in_doubt_runs_again);
     if (attempt.operation->IsCallersSession()) {
       out.floor = attempt.operation->request.floor;
     } else if (attempt.identity.session != 0) {

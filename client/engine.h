@@ -103,6 +103,8 @@ struct Outgoing {
   WriteIdentity identity;
   kv::Sequence floor = 0;
   Instant deadline = kNever;
+  // A Redis batch may be running or done, so its value must be left out.
+  bool settles = false;
 };
 
 // A sentence for the program's log; `level` as of lib739kv.h.
@@ -260,6 +262,9 @@ class Engine {
   void ArmNext(const OperationPtr& operation);
   // When it ends, whatever comes.
   Instant EndOf(const Operation& operation) const {
+    if (operation.request.needs_outcome && InDoubt(operation)) [[unlikely]] {
+      return operation.deadline + 3'600'000 * kMillisecond;
+    }
     return connected_ ? operation.deadline
                       : std::min(operation.deadline, operation.connect_by);
   }

@@ -236,6 +236,11 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
       return;
     case kv::Code::kOverloaded:
     case kv::Code::kUnknown:
+      // The server that runs it enforces its own limits.
+      if (answer.message == kv::kBatchIsRunning && InDoubt(*operation)) {
+        operation->deadline =
+            std::max(operation->deadline, now_ + kFirstTryTimeout);
+      }
       operation->free_tries = 0;
       operation->free_hops = 0;
       Retry(operation, false);

@@ -13,7 +13,8 @@ kv::Attempt AttemptOf(const Outgoing& out, Instant now, uint32_t server_level) {
                       .session = out.identity.session,
                       .sequence = out.identity.sequence,
                       .floor = out.floor,
-                      .omits_extension = server_level < kv::kCollectionLevel};
+                      .omits_extension = server_level < kv::kCollectionLevel,
+                      .settles = out.settles};
   if (out.deadline != kNever) {
     // Rounded up: the server must not give up before the caller does.
     attempt.timeout_ms = static_cast<uint32_t>(std::clamp<Instant>(

@@ -29,6 +29,14 @@ auto FindFrom(Answers& answers, Sequence sequence) {
       [](const Answer& a, Sequence s) { return a.sequence < s; });
 }
 
+// The sequence is neither answered nor below the floor.
+template <typename Session>
+bool IsOpen(const Session& session, Sequence sequence) {
+  const auto at = FindFrom(session.answers, sequence);
+  return sequence >= session.floor &&
+         (at == session.answers.end() || at->sequence != sequence);
+}
+
 // Whether the command is a retry of the write that got `first`. Without a
 // fingerprint the answer may hold the old value of any key.
 bool IsRetryOf(const Answer& first, const Command& command) {
@@ -104,6 +112,31 @@ void SessionTable::Remember(Answer answer) {
                           std::move(answer));
   journal_.push_back(std::move(undo));
   EvictOverLimits();
+}
+
+bool SessionTable::Accepts(const Receipt& receipt) const {
+  const auto found = by_id_.find(receipt.session);
+  if (found == by_id_.end()) return false;
+  const Session& session = *found->second;
+  const Sequence floor =
+      std::max(session.floor, std::min(receipt.floor, receipt.sequence));
+  return IsOpen(session, receipt.sequence) &&
+         receipt.sequence - floor < limits_.window &&
+         session.bytes < limits_.bytes_per_session;
+}
+
+void SessionTable::Record(const Receipt& receipt, raft::Index index) {
+  const auto found = by_id_.find(receipt.session);
+  if (found == by_id_.end() || !IsOpen(*found->second, receipt.sequence)) {
+    return;
+  }
+  admitted_ = found->second;
+  Touch(admitted_, index, std::min(receipt.floor, receipt.sequence));
+  Answer answer;
+  answer.sequence = receipt.sequence;
+  answer.old_size = static_cast<uint32_t>(receipt.answer.size());
+  answer.old_value = receipt.answer;
+  Remember(std::move(answer));
 }
 
 SessionId SessionTable::Open(raft::Index index, SessionOwner owner,

@@ -34,6 +34,7 @@
 #include "kv/base/types.h"
 #include "kv/format/command.h"
 #include "kv/format/records.h"
+#include "kv/request/transaction.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
 
@@ -99,6 +100,11 @@ class SessionTable {
   Admission Admit(const Command& command, raft::Index index);
   // The answer of the write that was admitted last.
   void Remember(Answer answer);
+  // Whether Admit() would let the receipt's batch take effect.
+  bool Accepts(const Receipt& receipt) const;
+  // After Accepts(). Answers that were stored since then may have filled the
+  // session, which takes this one too.
+  void Record(const Receipt& receipt, raft::Index index);
 
   // `owner`, `from`: see Command::caller and Command::sessions_from.
   SessionId Open(raft::Index index, SessionOwner owner = 0, uint64_t from = 0);

@@ -41,7 +41,8 @@ constexpr size_t kCacheLine = 64;
 constexpr SessionLimits kLimits{kMaxSessions, kMaxSessionBytes,
                                 kMaxBytesOfSession, kSessionWindow};
 // Or the last write of a session might evict the session itself.
-static_assert(kMaxBytesOfSession + kMaxValueBytes + kAnswerCost <
+static_assert(kMaxBytesOfSession + kMaxValueBytes + kAnswerCost +
+                  kMaxReceiptBytes <
               kMaxSessionBytes);
 
 class StateMachineImpl : public StateMachine {
@@ -364,8 +365,21 @@ class StateMachineImpl : public StateMachine {
     if (command.op == Op::kSlots) {
       return ChangeSlots(command.value, index, result);
     }
-    if (command.session == 0) return Execute(command, item, entry, result);
+    absl::Status status = command.session == 0
+                              ? Execute(command, item, entry, result)
+                              : ExecuteOnce(command, item, entry, result);
+    if (receipts_ != nullptr) [[unlikely]] {
+      for (const Receipt& receipt : *std::exchange(receipts_, nullptr)) {
+        if (!KV739_PLANTED(Y6_receipt_is_not_stored))
+          sessions_->Record(receipt, index);
+      }
+    }
+    return status;
+  }
 
+  absl::Status ExecuteOnce(const Command& command, PendingWrites::Item* item,
+                           LogPosition entry, ApplyResult* result) {
+    const raft::Index index = entry.index;
     const SessionTable::Admission admission = sessions_->Admit(command, index);
     if (admission.duplicate != nullptr &&
         !KV739_PLANTED(K1_repetition_done_again)) {
@@ -587,16 +601,33 @@ class StateMachineImpl : public StateMachine {
   absl::Status Execute(const Command& command, PendingWrites::Item* item,
                        LogPosition entry, ApplyResult* result) {
     if (item != nullptr) return WriteKey(command, *item, result);
-    if (command.op == Op::kDecide) {
-      std::optional<Decide> decide = DecodeDecide(command.value);
-      if (!decide) return RefuseMalformed(result);
-      return Transactions(command, entry, result).Apply(*std::move(decide));
+    if (command.op == Op::kSettleBatch) {
+      if (!keys_.Serves(*pending_.Name(command.key))) {
+        result->code = ApplyCode::kNotOwned;
+      }
+      return absl::OkStatus();
     }
-    std::optional<Transaction> whole = DecodeTransaction(command.value);
-    if (!whole) return RefuseMalformed(result);
     TransactionApplier applier = Transactions(command, entry, result);
-    return command.op == Op::kRestoreKeys ? applier.Overwrite(*std::move(whole))
-                                          : applier.Apply(*std::move(whole));
+    std::optional<Decide> decide;
+    if (command.op == Op::kDecide) {
+      decide = DecodeDecide(command.value);
+    } else if (auto whole = DecodeTransaction(command.value)) {
+      if (command.op == Op::kRestoreKeys) {
+        return applier.Overwrite(*std::move(whole));
+      }
+      decide = {.id = {.term = entry.term}, .own = *std::move(whole)};
+    }
+    if (!decide) return RefuseMalformed(result);
+    for (const Receipt& receipt : decide->own.receipts) {
+      if (sessions_->Accepts(receipt) ||
+          KV739_PLANTED(Y6_settled_batch_commits))
+        continue;
+      KV739_PROBE(kv_commit_of_a_settled_batch_fails);
+      decide->others.holds = false;
+    }
+    absl::Status status = applier.Apply(*std::move(decide));
+    if (applier.succeeded()) receipts_ = &applied_transactions_.back().receipts;
+    return status;
   }
 
   absl::Status WriteKey(const Command& command, PendingWrites::Item& item,
@@ -678,6 +709,7 @@ class StateMachineImpl : public StateMachine {
   PendingWrites& pending_ = keys_.pending();
   std::unique_ptr<OpenTransactions> transactions_;  // never null
   std::deque<Transaction> applied_transactions_;    // values point into them
+  const std::vector<Receipt>* receipts_ = nullptr;  // of the current entry
   std::unique_ptr<SessionTable> sessions_;          // never null
   raft::Configuration changed_configuration_;
   bool new_configuration_ = false;

@@ -71,20 +71,14 @@ void TransactionApplier::Write(const std::vector<Step>& steps,
   }
 }
 
-absl::Status TransactionApplier::Apply(Transaction transaction) {
-  Decide decide;
-  decide.id.term = entry_.term;
-  decide.own = std::move(transaction);
-  return Apply(std::move(decide));
-}
-
 absl::Status TransactionApplier::Overwrite(Transaction transaction) {
   const auto is_put = [](const Step& step) {
     return step.action == Action::kPut && !step.options.Has(Option::kKeepTtl);
   };
   if (!transaction.comparisons.empty() ||
       !absl::c_all_of(transaction.branches[kThen], is_put)) {
-    return Apply(std::move(transaction));
+    return Apply(
+        Decide{.id = {.term = entry_.term}, .own = std::move(transaction)});
   }
   const std::vector<Step>& steps =
       kept_.emplace_back(std::move(transaction)).branches[kThen];
@@ -157,6 +151,7 @@ absl::Status TransactionApplier::Apply(Decide decide) {
   result_.old_value = EncodeTransactionAnswer(branch, outcome);
   if (outcome.rejection) return absl::OkStatus();
   Write(own.branches[branch], 0);
+  succeeded_ = branch == kThen;
   if (!decide.writers[branch].empty()) {
     open_.Add(entry_.index,
               {decide.id, branch, std::move(decide.writers[branch])}, batch_);

@@ -31,9 +31,10 @@ class TransactionApplier {
         stamp_(stamp),
         result_(*result) {}
 
-  absl::Status Apply(Transaction transaction);
   absl::Status Overwrite(Transaction transaction);  // Op::kRestoreKeys
+  // Also for a transaction in one group, which has only `own` and the term.
   absl::Status Apply(Decide decide);
+  bool succeeded() const { return succeeded_; }  // its `then` branch has run
   absl::Status Apply(Prepare prepare);
   absl::Status Apply(const Finish& finish);
 
@@ -54,6 +55,7 @@ class TransactionApplier {
   const raft::LogPosition entry_;
   const Version stamp_;
   ApplyResult& result_;
+  bool succeeded_ = false;
 };
 
 }  // namespace kv739::kv

@@ -262,6 +262,8 @@ class NodeImpl : public Node {
   std::unique_ptr<SpaceReclaimer> reclaimer_;
   std::unique_ptr<ResourceMonitor> resources_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
+  const std::shared_ptr<BatchInbox> redis_batches_ =
+      std::make_shared<BatchInbox>();
   std::unique_ptr<Host> host_;
   std::unique_ptr<gateway::Gateway> gateway_;
   std::unique_ptr<MetricsServer> metrics_;
@@ -732,6 +734,9 @@ absl::Status NodeImpl::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.zone = zone_;
+  options.take_redis_batch = [this](Operation* batch) {
+    return redis_batches_->Take(batch);
+  };
   readers_ =
       std::make_unique<BackgroundThread>(kReadersPerLoop * options.loops);
   parts.readers = readers_.get();
@@ -904,7 +909,8 @@ absl::Status NodeImpl::StartRedis() {
                                          {bind_, also_listen_},
                                          rpc_->dispatcher(),
                                          redis_counts_,
-                                         [this] { return maps_.Get(); }});
+                                         [this] { return maps_.Get(); },
+                                         redis_batches_});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
   if (redis_ != nullptr && redis_->reachable()) security_->SetReachable();

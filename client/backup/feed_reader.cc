@@ -113,7 +113,9 @@ void FeedReader::Poll(raft::GroupId group, Feed* feed) {
                                   .after = ReadOf(group),
                                   .for_backup = true});
   request.to_group = true;
-  request.extension = kv::Extend({kv::KeyKinds::kPages});
+  request.extension = kv::Extend({KV739_PLANTED(Y4_backup_misses_page_events)
+                                      ? kv::KeyKinds::kLong
+                                      : kv::KeyKinds::kPages});
   request.group = group;
   feed->call = cluster_.Send(std::move(request), kFeedTimeoutMs);
 }

@@ -52,7 +52,8 @@ Slot TagSlotOf(absl::string_view key);
 //      old answers first; the map knows which groups never had a slot; servers
 //      connect only to neighbors; reads across groups start with a peek
 //  11  collections, long keys, reservations, and waiting for a collection
-inline constexpr uint32_t kFeatureLevel = 11;
+//  12  Redis batches run at the leader, and their commits carry receipts
+inline constexpr uint32_t kFeatureLevel = 12;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -65,6 +66,7 @@ inline constexpr uint32_t kBudgetLevel = 10;
 inline constexpr uint32_t kNeighborLevel = 10;
 inline constexpr uint32_t kPeekLevel = 10;
 inline constexpr uint32_t kCollectionLevel = 11;
+inline constexpr uint32_t kRedisBatchLevel = 12;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -18,7 +18,7 @@ namespace {
 //   kSlots        value
 // Timed operations have weight and now after the stamp, then:
 //   kTimedStep    as kStep
-//   kTransaction, kDecide, kRestoreKeys   as a write
+//   kTransaction, kDecide, kRestoreKeys, kSettleBatch   as a write
 //   kControl, kCountKeys    value
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
@@ -50,6 +50,7 @@ constexpr ShortForm kShortForms[] = {
     {Op::kRestoreKeys, Action::kTransaction},
     {Op::kDecide, Action::kDecide},
     {Op::kControl, Action::kControl},
+    {Op::kSettleBatch, Action::kRedisBatch},
 };
 
 bool HasValue(Op op) { return TakesSession(op) && !Removes(op); }
@@ -157,6 +158,7 @@ bool DecodeCommandFields(Reader* in, Command* c) {
     case Op::kTransaction:
     case Op::kDecide:
     case Op::kRestoreKeys:
+    case Op::kSettleBatch:
       return DecodeWrite(in, c);
     case Op::kOpenSession:
       return true;

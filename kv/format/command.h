@@ -45,6 +45,9 @@ enum class Op : uint8_t {
   // As kTransaction, of a restore. If it only puts, it reads no old values, and
   // its results say that the keys did not exist.
   kRestoreKeys = 18,
+  // From feature level 12 on. Takes the sequence of a Redis batch for `key`,
+  // unless a Receipt has. `value` is empty.
+  kSettleBatch = 19,
 };
 
 // What a key holds before a command.
@@ -120,7 +123,7 @@ inline bool IsWrite(Op op) {
 inline bool IsTimed(Op op) { return op >= Op::kTimedStep; }
 inline bool TakesSession(Op op) {
   return IsWrite(op) || op == Op::kTransaction || op == Op::kDecide ||
-         op == Op::kRestoreKeys;
+         op == Op::kRestoreKeys || op == Op::kSettleBatch;
 }
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that

@@ -169,6 +169,7 @@ std::string EncodeDecide(const Decide& decide) {
     }
     AppendParticipants(decide.writers[branch], &out);
   }
+  AppendReceipts(decide.own, &out);
   return out;
 }
 
@@ -190,7 +191,7 @@ std::optional<Decide> DecodeDecide(absl::string_view bytes) {
       return std::nullopt;
     }
   }
-  if (!in.done()) return std::nullopt;
+  if (!ReadReceipts(&in, &decide.own)) return std::nullopt;
   return decide;
 }
 

@@ -301,7 +301,7 @@ void AppendRequest(FrameType type, const Request& request,
     AppendVarint(out, scan->max_keys);
     AppendVarint(out, scan->max_bytes);
   } else if (request.IsWrite()) {
-    AppendBytes(out, request.payload());
+    AppendBytes(out, attempt.settles ? "" : request.payload());
     AppendVarint(out, attempt.session);
     AppendVarint(out, attempt.sequence);
     AppendVarint(out, attempt.floor);

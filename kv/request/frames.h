@@ -29,6 +29,7 @@ struct Attempt {
   bool requester_session = false;
   // The server is too old for Request::extension, which only a read can omit.
   bool omits_extension = false;
+  bool settles = false;  // a Redis batch goes without its value
 
   bool operator==(const Attempt&) const = default;
 };

@@ -138,6 +138,7 @@ template const AwaitedVersion* Request::As() const;
 void Request::SetBody(const Transaction& transaction) {
   auto made = std::make_shared<Body>();
   AppendTransaction(transaction, &made->encoded);
+  AppendReceipts(transaction, &made->encoded);
   made->step_options = MaskOfSteps(transaction);
   body = std::move(made);
 }
@@ -156,7 +157,10 @@ void Request::SetPayload(absl::string_view bytes) {
 uint32_t Request::level() const {
   if (at_least) return kNamespaceLevel;
   // An older server has nothing that an extended read could miss.
-  if (extension != nullptr && IsWrite()) return kCollectionLevel;
+  if (extension != nullptr && IsWrite()) {
+    return IsRedisBatch() || HasReceipts(*this) ? kRedisBatchLevel
+                                                : kCollectionLevel;
+  }
   if (action != Action::kTransaction) return Step::level();
   return std::max(Step::level(), OptionsOfSteps(*this).level());
 }
@@ -316,6 +320,10 @@ absl::Status Validate(const Request& request, RequestLimits limits) {
   if (!status.ok() || request.HasKey()) return status;
   if (request.IsScan()) return ValidateScan(*request.scan, limits);
   if (request.IsRange()) return ValidateRange(*request.scan, limits.extended);
+  if (request.IsRedisBatch()) {
+    limits.extended = true;
+    return ValidateSizes(request.key.size(), 0, limits);
+  }
   if (!request.TakesBody()) return status;
   if (const auto* transaction = request.As<Transaction>()) {
     return transaction->size() > 0 && transaction->first_key() == request.key &&

@@ -36,8 +36,12 @@ struct Step {
   // It takes a session.
   bool IsWrite() const {
     return row().kind == ActionRow::Kind::kWrite ||
-           action == Action::kTransaction;
+           action == Action::kTransaction || IsRedisBatch();
   }
+  // Commands that the server of the key's leader runs. Without a value it only
+  // settles an earlier attempt: the result has that attempt's answer, or is
+  // empty, and then the attempt never takes effect (docs/internals/redis.md).
+  bool IsRedisBatch() const { return action == Action::kRedisBatch; }
   bool IsTransaction() const {
     return row().kind == ActionRow::Kind::kTransaction;
   }
@@ -88,6 +92,8 @@ struct Request : Step {
   // Of IsForGroup(): for `group`, not for its key. Of a range: only the keys of
   // `group`. Servers take no other ranges; the client merges the groups' pages.
   bool to_group = false;
+  // Of a write: its client tries for an hour to learn an unknown outcome.
+  bool needs_outcome = false;
   uint32_t wait_ms = 0;  // how long a server may hold a watch request
   // Of a scan or a transaction: the restore that it is part of; 0: none.
   uint64_t restore = 0;
@@ -258,6 +264,9 @@ absl::Status Validate(const Request& request, RequestLimits limits = {});
 inline constexpr size_t kRejectedBytes = 64;
 std::string DescribeRejection(Code code,
                               std::optional<absl::string_view> start);
+
+// With Code::kOverloaded, to an attempt that would settle a Redis batch.
+inline constexpr char kBatchIsRunning[] = "the commands are still running";
 
 // The start of the message for a step that the cluster cannot execute yet.
 std::string NeedsLevel(const Request& request);

@@ -41,6 +41,7 @@ void ForEachKey(const Request& request, Visit visit) {
     case ActionRow::Kind::kBackup:
     case ActionRow::Kind::kQueue:
     case ActionRow::Kind::kAwait:
+    case ActionRow::Kind::kRedisBatch:
     case ActionRow::Kind::kInternal:
       return visit(request.key, row.role, kNoStep);
     case ActionRow::Kind::kSession:

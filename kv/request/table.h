@@ -123,6 +123,7 @@ enum class Action : uint8_t {
   kRange = 17,
   kQueue = 18,
   kAwait = 19,
+  kRedisBatch = 20,
 };
 
 struct ActionRow {
@@ -137,6 +138,7 @@ struct ActionRow {
     kBackup,       // the body is a BackupRequest; only in frames
     kQueue,        // the body is a QueuePlace; only in frames
     kAwait,        // the body is an AwaitedVersion; only in frames
+    kRedisBatch,   // the value is for the Redis front end; only from servers
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -263,6 +265,12 @@ constexpr ActionRow Describe(Action action) {
               .kind = ActionRow::Kind::kAwait,
               .role = Role::kReader,
               .level = kCollectionLevel};
+    case Action::kRedisBatch:
+      return {.name = "redis_batch",
+              .kind = ActionRow::Kind::kRedisBatch,
+              .role = Role::kNode,
+              .takes_value = true,
+              .level = kRedisBatchLevel};
   }
   return {};
 }

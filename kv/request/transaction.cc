@@ -122,6 +122,17 @@ absl::Status ValidateTotals(const Transaction& transaction, bool extended) {
   return absl::OkStatus();
 }
 
+absl::Status ValidateReceipts(const Transaction& transaction, bool extended) {
+  if (transaction.receipts.empty()) return absl::OkStatus();
+  size_t bytes = 0;
+  for (const Receipt& receipt : transaction.receipts) {
+    bytes += kReceiptOverhead + receipt.answer.size();
+  }
+  return extended && transaction.Writes() && bytes <= kMaxReceiptBytes
+             ? absl::OkStatus()
+             : absl::InvalidArgumentError("malformed receipts");
+}
+
 // Sizes a list by the count in front of it.
 template <typename T>
 bool ReadListSize(Reader* in, std::vector<T>* list) {
@@ -231,6 +242,7 @@ bool Transaction::SetsExpiry() const {
 absl::Status ValidateTransaction(const Transaction& transaction,
                                  const RequestLimits& limits) {
   absl::Status status = ValidateTotals(transaction, limits.extended);
+  status.Update(ValidateReceipts(transaction, limits.extended));
   if (!status.ok()) return status;
   for (size_t n = 0; n < transaction.comparisons.size(); ++n) {
     status = ValidateComparison(transaction.comparisons[n], limits);
@@ -300,10 +312,28 @@ bool ReadTransaction(Reader* in, Transaction* out) {
   return true;
 }
 
+bool HasReceipts(const Request& request) {
+  if (request.extension == nullptr || !request.IsWrite()) return false;
+  const auto* const transaction = request.As<Transaction>();
+  return transaction != nullptr && !transaction->receipts.empty();
+}
+
+void AppendReceipts(const Transaction& transaction, std::string* out) {
+  if (!transaction.receipts.empty()) AppendFields(transaction.receipts, out);
+}
+
+bool ReadReceipts(Reader* in, Transaction* out) {
+  if (in->done()) return true;
+  return in->rest().size() <= kMaxReceiptBytes &&
+         ReadFields(in, &out->receipts) && !out->receipts.empty() && in->done();
+}
+
 std::optional<Transaction> DecodeTransaction(absl::string_view bytes) {
   Reader in(bytes);
   Transaction transaction;
-  if (!ReadTransaction(&in, &transaction) || !in.done()) return std::nullopt;
+  if (!ReadTransaction(&in, &transaction) || !ReadReceipts(&in, &transaction)) {
+    return std::nullopt;
+  }
   return transaction;
 }
 

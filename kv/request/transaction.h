@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -52,10 +53,28 @@ inline const char* NameOf(Branch branch) {
   return branch == kThen ? "then" : "else";
 }
 
+// The answer to a Redis batch, which its session stores if the transaction that
+// has the batch's writes succeeds. That fails, as by a comparison, unless the
+// session is of the transaction's home and can still take the answer.
+struct Receipt {
+  SessionId session = 0;
+  Sequence sequence = 0;
+  Sequence floor = 0;
+  std::string answer;
+  bool operator==(const Receipt&) const = default;
+  static auto Fields(auto& self) {
+    return std::tie(self.session, self.sequence, self.floor, self.answer);
+  }
+};
+// Of all receipts of a transaction, with kReceiptOverhead for each.
+inline constexpr size_t kMaxReceiptBytes = 1'000'000;
+inline constexpr size_t kReceiptOverhead = 100;
+
 struct Transaction {
   std::vector<Comparison> comparisons;
   // Gets and writes of one key, without Option::kIfVersion.
   std::array<std::vector<Step>, 2> branches;
+  std::vector<Receipt> receipts = {};  // only of an extended request
   bool operator==(const Transaction&) const = default;
 
   size_t size() const {
@@ -94,8 +113,14 @@ absl::StatusOr<Request> RequestExtendedAsNeeded(const Transaction& transaction);
 
 // ---- for servers ----
 
+bool HasReceipts(const Request& request);
+
+// Receipts, if there are any, follow at the end of a request's body or a
+// Decide.
 void AppendTransaction(const Transaction& transaction, std::string* out);
 bool ReadTransaction(Reader* in, Transaction* out);
+void AppendReceipts(const Transaction& transaction, std::string* out);
+bool ReadReceipts(Reader* in, Transaction* out);  // to the end of the input
 std::optional<Transaction> DecodeTransaction(absl::string_view bytes);
 
 // Why a branch cannot run.

@@ -43,7 +43,7 @@ absl::Status CheckRole(const Principal& principal, Role role,
 absl::Status CheckRoles(const Principal& principal, const kv::Request& request,
                         bool by_front_end) {
   if (IsAdminRequest(request)) return CheckRole(principal, Role::kAdmin, "");
-  if (!by_front_end && (request.only_removes() ||
+  if (!by_front_end && (request.only_removes() || kv::HasReceipts(request) ||
                         request.reserve() != kv::Extension::Reserve::kNo)) {
     return CheckRole(principal, Role::kNode, "");
   }

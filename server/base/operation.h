@@ -37,6 +37,7 @@ struct Operation : kv::Request {
   bool finds_slot_by_hash = false;
   // `group` is that of the session, and the map gives the key to another one.
   bool by_session = false;
+  bool settles = false;  // a Redis batch that this server is not running
   // Of transactions and of the entries that replica tasks request.
   bool sets_expiry = false;
   uint32_t weight = 1;  // kv::Command::weight

@@ -42,6 +42,7 @@ void RouteOperation(const kv::ClusterMap& map, const LocalSlots& slots,
   if (operation.IsPaged()) operation.scan->kinds = operation.key_kinds();
   if (operation.IsScan()) RouteScan(map, slots, operation);
   if (operation.HasKey() || operation.IsTransaction() ||
+      operation.IsRedisBatch() ||
       (operation.IsForGroup() && !operation.to_group)) {
     operation.group = slots.Route(map, map.SlotOf(operation.key));
     if (operation.session != 0 && map.feature_level > 0) {

@@ -51,6 +51,18 @@ void ReturnFreedMemorySoon() {
   mallctl("background_thread", nullptr, nullptr, &on, sizeof on);
 }
 
+void ReturnFreedMemoryNow() {
+  unsigned arena = 0;
+  size_t size = sizeof arena;
+  if (mallctl == nullptr ||
+      mallctl("thread.arena", &arena, &size, nullptr, 0) != 0) {
+    return;
+  }
+  mallctl("thread.tcache.flush", nullptr, nullptr, nullptr, 0);
+  mallctl(absl::StrCat("arena.", arena, ".purge").c_str(), nullptr, nullptr,
+          nullptr, 0);
+}
+
 MemoryBudget UsableMemory(const std::string& root) {
   const uint64_t host = static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
                         static_cast<uint64_t>(sysconf(_SC_PAGESIZE));

@@ -27,6 +27,9 @@ MemoryBudget UsableMemory(const std::string& root = "");
 
 // By default, jemalloc keeps freed pages for ten seconds or more.
 void ReturnFreedMemorySoon();
+// It keeps them for ever if their thread goes idle. This returns those of the
+// calling thread's arena.
+void ReturnFreedMemoryNow();
 
 }  // namespace kv739::server
 

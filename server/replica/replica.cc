@@ -110,7 +110,27 @@ void Replica::Request(Operation&& operation, Turn& turn) {
                     "the store must flush data first", turn);
     return;
   }
+  if (operation.IsRedisBatch() && !OfferBatch(&operation, turn)) return;
   writes_.Add(std::move(operation), turn);
+}
+
+bool Replica::OfferBatch(Operation* batch, Turn& turn) {
+  const std::shared_ptr<const kv::SlotTable> slots = machine_->slots();
+  const bool has_key = slots == nullptr ||
+                       slots->served[kv::SlotOf(slots->function, batch->key)];
+  // If the key has left, the entry says so for the session.
+  if (has_key && !batch->settles) {
+    if (options_.take_redis_batch && options_.take_redis_batch(batch)) {
+      return false;
+    }
+    if (!batch->value.empty()) {
+      context_.Refuse(*batch, kv::Code::kUnsupported,
+                      "this server has no Redis listener", turn);
+      return false;
+    }
+  }
+  batch->value.clear();
+  return true;
 }
 
 ReplicaTask& Replica::TaskFor(const Operation& request) {

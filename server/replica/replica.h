@@ -150,6 +150,8 @@ class Replica {
   // servers, with equal numbers of slots.
   void Plan(const kv::ClusterMap& map, uint64_t now_ticks,
             DirectoryClient* directory);
+  // To the Redis front end. True if the log must settle it instead.
+  bool OfferBatch(Operation* batch, Turn& turn);
   ReplicaTask& TaskFor(const Operation& request);
   void UpdateClock(Turn& turn);
   void RunTasks();

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -14,6 +15,7 @@
 #include "raft/options.h"
 #include "raft/ready.h"
 #include "raft/types.h"
+#include "server/base/operation.h"
 #include "server/membership/cluster_planner.h"
 #include "server/membership/group_keeper.h"
 #include "server/membership/leader_balance.h"
@@ -85,6 +87,9 @@ struct HostOptions {
   size_t index_step_keys = kv::kKeysOfIndexEntry;
   kv::Millis expiry_sweep_ms = 600'000;  // the shortest pause between sweeps
   SnapshotOptions snapshot;
+  // Called by a leader, with its loop owned. True if the Redis front end has
+  // taken the operation, which it then answers.
+  std::function<bool(Operation*)> take_redis_batch;
 };
 
 // Whether a log that ends at `a` has less than one that ends at `b` (Raft paper

@@ -74,6 +74,7 @@ class LocalConnection final
       if (operation.scan != nullptr) {
         operation.scan = std::make_shared<kv::ScanRequest>(*operation.scan);
       }
+      if (out.settles) operation.value.clear();
       operation.tag = out.tag;
       operation.sink = shared_from_this();
       operation.session = out.identity.session;

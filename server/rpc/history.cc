@@ -99,7 +99,8 @@ History::Totals History::ReadTotals(const HostStats& stats) const {
   EncodeLatencies(stats, &totals.latencies);
   for (const kv::Label label : kv::AllLabels()) {
     if (label.IsInternal() || label.IsLongPoll() ||
-        label.action == kv::Action::kOpenSession) {
+        label.action == kv::Action::kOpenSession ||
+        label.action == kv::Action::kRedisBatch) {
       continue;
     }
     for (const kv::Code code : kv::kCodes) {

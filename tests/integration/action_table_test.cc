@@ -59,7 +59,8 @@ struct Ask {
 bool IsForClients(kv::Label label) {
   return !label.IsInternal() && label.action != kv::Action::kBackup &&
          label.action != kv::Action::kQueue &&
-         label.action != kv::Action::kAwait;
+         label.action != kv::Action::kAwait &&
+         label.action != kv::Action::kRedisBatch;
 }
 
 bool TakesTtl(kv::Label label) {

@@ -86,8 +86,10 @@ def canonical(name: bytes, reply: Reply) -> Reply:
             return resp.Error(reply.code)
         case b"KEYS" | b"HKEYS" | b"HVALS", list():
             return sorted(reply, key=repr)
-        case b"SMEMBERS" | b"SINTER" | b"SUNION" | b"SDIFF", list():
+        case b"SMEMBERS" | b"SINTER" | b"SUNION" | b"SDIFF" | b"SPOP", list():
             return sorted(reply, key=repr)
+        case b"SRANDMEMBER" | b"HRANDFIELD" | b"ZRANDMEMBER", _:
+            return shape_of(reply)
         case _, resp.Other("~", members):
             return resp.Other("~", sorted(members, key=repr))
         case b"SSCAN", [cursor, members]:
@@ -104,6 +106,17 @@ def canonical(name: bytes, reply: Reply) -> Reply:
             return resp.Map(without_identity(pairs))
         case b"TIME", [bytes(seconds), bytes(microseconds)]:
             return [seconds.isdigit(), microseconds.isdigit()]
+    return reply
+
+
+def shape_of(reply: Reply) -> Reply:
+    match reply:
+        case list():
+            return [shape_of(part) for part in reply]
+        case resp.Other(kind, content):
+            return kind, shape_of(content)
+        case bytes() | str() | float():
+            return type(reply)
     return reply
 
 

@@ -3,12 +3,14 @@
 
 kv739 is behind haproxy, and the queue's slot moves after each kill. Redis has four replicas, three
 sentinels and `appendfsync always`. Each kill hits the queue's leader or the primary, which restarts
-after the failover. Needs `./run install redis_clients`. Fails if kv739 loses a job.
+after the failover. A backup of kv739 is taken under the load, and restored and checked at the end.
+Needs `./run install redis_clients`. Fails if kv739 loses a job.
 """
 
 import argparse
 import collections
 import contextlib
+import itertools
 import json
 import re
 import shutil
@@ -22,6 +24,7 @@ import fixture
 import resp
 import servers
 from fixture import wait_for
+from stored_collections import contents
 
 LOAD = Path(__file__).resolve().parent / "clients/load"
 # Longer than kv739 holds an element, and than BullMQ takes to notice a stalled job.
@@ -45,12 +48,31 @@ def kv739(build: Path, key: str) -> Iterator[Store]:
             + "".join(f" server s{one} 127.0.0.1:{one}\n" for one in cluster.redis_ports))
         cluster.spawn(["haproxy", "-f", "haproxy.cfg"]).wait_for_redis(port)
 
+        failovers = itertools.count()
+
         def fail_over() -> None:
+            if next(failovers) == 1:
+                cluster.kv739("backup", "create", "saved")
             place = json.loads(cluster.kv739("--json", "ring", key).stdout)
             cluster.kill(cluster.leaders().get(place["group"], 0))
             cluster.start()
             cluster.kv739("move", str(place["slot"]), str((place["group"] + 1) % 3))
         yield {"host": "127.0.0.1", "port": port}, fail_over
+        cluster.kv739("restore", "saved", "--replace")
+        with resp.Connection(port) as connection:
+            print("restored jobs:", check_restored(connection))
+
+
+def check_restored(client: resp.Connection) -> int:
+    """Reads every collection whole. Each of BullMQ's jobs must be in exactly one state."""
+    found = contents(client, "*")
+    for key, (elements, _) in found.items():
+        fixture.check(not isinstance(elements, resp.Error), (key, elements))
+    jobs = [match[1] for key in found if (match := re.fullmatch(rb"bull:{jobs}:(n\d+)", key))]
+    states = [job for state in ("wait", "active")
+              for job in client.call("LRANGE", f"bull:{{jobs}}:{state}", 0, -1)]
+    fixture.check(sorted(jobs) == sorted(states), set(jobs) ^ set(states))
+    return len(jobs) + int(client.call("LLEN", "queue:default"))
 
 
 @contextlib.contextmanager

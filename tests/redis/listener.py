@@ -176,10 +176,23 @@ class WithTls(Case):
         self.assertEqual(app.call("EVALSHA", sha, 1, "app/k"), len(value))
         self.assert_error(app.call("EVALSHA", sha, 1, "other"), "^NOPERM")
         self.assert_error(app.call("SCRIPT", "FLUSH"), "^NOPERM")
+        self.assertEqual(app.call("RPUSH", "app/q", *[b"job" * 100] * 50), 50)
+        self.assertEqual(app.call("BRPOP", "app/q", 0), [b"app/q", b"job" * 100])
+        for words in (("LMOVE", "app/q", "other", "LEFT", "LEFT"), ("PUBLISH", "other", 1),
+                      ("SUNIONSTORE", "app/s", "other"), ("ZUNIONSTORE", "app/z", 1, "other"),
+                      ("LMPOP", 2, "app/none", "other", "LEFT"), ("XREAD", "STREAMS", "other", 0)):
+            self.assert_error(app.call(*words), "^NOPERM")
+            self.assert_error(app.call("EVAL", "return redis.call(unpack(ARGV))", 0, *words),
+                              "^NOPERM")
+        self.assertEqual(app.call("EVAL", "redis.call('publish', 'app/news', 1) "
+                                  "return redis.call('llen', KEYS[1])", 1, "app/q"), 49)
 
         reader = self.connect_tls("ann")
         self.assertEqual(reader.call("GET", "app/k"), value)
         self.assert_error(reader.call("DEL", "app/k"), "^NOPERM")
+        self.assertEqual(len(reader.call("LRANGE", "app/q", 0, -1)), 49)
+        self.assert_error(reader.call("EVAL", "return redis.call('lpop', KEYS[1])", 1, "app/q"),
+                          "^NOPERM")
 
         strangers = [self.connect_tls() for _ in range(2)]
         self.assertEqual(self.connect_tls("op").call("SET", "other", "v"), OK)

@@ -64,7 +64,19 @@ class Queues(unittest.TestCase):
         self.assertEqual(client.call("RPUSH", "large", *[large] * 17).code, "ERR")
         self.assertEqual(client.call("DEL", "large", *(b"%04096d" % n for n in range(5000))), 1)
         script = "for n = 1, 6005 do redis.call('incr', 'n' .. n) end return 1"
+        terms = [group["term"] for group in self.cluster.status()["groups"]]
         self.assertEqual(client.call("EVAL", script, 0), 1)
+        self.assertEqual([group["term"] for group in self.cluster.status()["groups"]], terms)
+
+    def test_random_members_are_members(self) -> None:
+        client, members = self.connect(1), {b"%d" % n * 20 for n in range(300)}
+        pairs = [part for member in members for part in (1, member)]
+        client.pipeline(("SADD", "s", *members), ("ZADD", "z", *pairs), ("HSET", "h", *pairs[::-1]))
+        for words in (("SRANDMEMBER", "s"), ("ZRANDMEMBER", "z"), ("HRANDFIELD", "h")):
+            self.assertEqual(len(set(client.call(*words, 200)) & members), 200)
+            self.assertEqual(set(client.call(*words, -10_000)), members)
+        popped = client.call("SPOP", "s", 100) + [client.call("SPOP", "s")]
+        self.assertEqual(sorted(popped + client.call("SMEMBERS", "s")), sorted(members))
 
     def test_a_push_wakes_clients_of_other_servers(self) -> None:
         pop = self.block(1, "BRPOP", "empty", "list", 0)

@@ -35,7 +35,7 @@ class Map:
 
 @dataclass
 class Other:
-    """A double, boolean, big number, verbatim string or set, with its type byte."""
+    """A double, boolean, big number, verbatim string, set or push, with its type byte."""
     kind: str
     content: Reply
 
@@ -96,7 +96,7 @@ class Connection:
         if not line.endswith(b"\n"):
             raise ConnectionError("the server closed the connection")
         kind, text = chr(line[0]), line[1:-2].decode("latin-1")
-        if not line.endswith(b"\r\n") or "\r" in text or kind not in "+-:$*%~=,#(_":
+        if not line.endswith(b"\r\n") or "\r" in text or kind not in "+-:$*%~>=,#(_":
             raise ValueError(f"not a RESP reply: {line!r}")
         if kind + text in ("$-1", "*-1", "_"):
             return Null(kind + text)
@@ -113,7 +113,7 @@ class Connection:
                 return Other(kind, self.read_bulk(int(text)))
             case "*":
                 return [self.read() for _ in range(int(text))]
-            case "~":
+            case "~" | ">":
                 return Other(kind, [self.read() for _ in range(int(text))])
             case "%":
                 return Map([(self.read(), self.read()) for _ in range(int(text))])

@@ -93,7 +93,7 @@ COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n"
     SADD key element+; SADD key elements; SREM key element+; SCARD key; SISMEMBER key element
     SMISMEMBER key element+; SMEMBERS key; SSCAN key cursor whole_page; SMOVE key key element
     SINTER key+; SUNION key+; SDIFF key+; SINTERSTORE key key+; SUNIONSTORE key key+
-    SDIFFSTORE key key+""",
+    SDIFFSTORE key key+; SRANDMEMBER key sample?; SPOP key none_or_all""",
     "zset": """
     ZADD key zadd_option? zadd_option? scored+; ZADD key scored+; ZADD key all_scored
     ZREM key element+; ZCARD key; ZSCORE key element; ZMSCORE key element+
@@ -107,7 +107,8 @@ COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n"
     ZADD lex equally_scored+; ZLEXCOUNT lex name_bound name_bound
     ZRANGEBYLEX lex name_bound name_bound range_option?; ZREMRANGEBYLEX lex name_bound name_bound
     ZREVRANGEBYLEX lex name_bound name_bound range_option?
-    ZRANGE lex name_bound name_bound BYLEX range_option?""",
+    ZRANGE lex name_bound name_bound BYLEX range_option?; ZRANDMEMBER key sample?
+    ZRANDMEMBER key sample WITHSCORES""",
     "stream": """
     XADD key trimming? new_id entry+; XADD key new_id entry; XADD key NOMKSTREAM new_id entry
     XADD key new_id name long_text; XLEN key; XDEL key id+; XTRIM key trimming
@@ -118,7 +119,8 @@ COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n"
     HSET key element value; HSET key entries; HSETNX key element value; HGET key element
     HMGET key element+; HGETALL key; HDEL key element+; HLEN key; HKEYS key; HVALS key
     HEXISTS key element; HSTRLEN key element; HINCRBY key element integer
-    HINCRBYFLOAT key element number; HSCAN key cursor whole_page""",
+    HINCRBYFLOAT key element number; HSCAN key cursor whole_page; HRANDFIELD key sample?
+    HRANDFIELD key sample WITHVALUES""",
     "string": """
     BITFIELD key bit_operation+; BITFIELD key bit_operation+; BITFIELD_RO key bit_operation
     GET key; SET key value""",
@@ -293,6 +295,12 @@ class Arguments:
 
     def count(self) -> Words:
         return self.one(range(4), range(100), [-1, "x", MAX])
+
+    def sample(self) -> Words:
+        return self.one(range(-3, 4), range(-300, 300), ["x", 10**6])
+
+    def none_or_all(self) -> Words:
+        return self.one([0, 0, 10**6, -1, "x"])
 
     def count_option(self) -> Words:
         return self.fill(["COUNT", "count"])

@@ -30,9 +30,9 @@ def fill(client: resp.Connection) -> None:
     fixture.check(not any(isinstance(reply, resp.Error) for reply in replies), replies[:5])
 
 
-def contents(client: resp.Connection) -> dict[bytes, Reply]:
+def contents(client: resp.Connection, pattern: str = "c/*") -> dict[bytes, Reply]:
     found = {}
-    for key in client.call("KEYS", "c/*"):
+    for key in client.call("KEYS", pattern):
         name, *rest = READS[client.call("TYPE", key).text]
         found[key] = (comparison.canonical(name.encode(), client.call(name, key, *rest)),
                       client.call("TTL", key) > 0)

@@ -106,6 +106,9 @@ constexpr RareEvent kRareEvents[] = {
     {"large values read", &Result::large_values},
     {"write-outs of buffers", &Result::write_outs},
     {"Redis commands", &Result::redis_commands},
+    {"elements popped", &Result::popped_elements},
+    {"messages received", &Result::messages},
+    {"pages collected", &Result::collected_pages},
     {"locks and leases held", &Result::holds},
     {"keys deleted by range", &Result::range_deleted},
 };

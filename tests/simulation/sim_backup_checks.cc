@@ -197,7 +197,8 @@ BackupChecks::State BackupChecks::ModelState(const backup::Chain& chain,
   State state;
   const auto add = [&](const std::string& key, const KeyHistory& history) {
     const ModelValue& value = ValueAt(history, step);
-    if (value.exists() && absl::StartsWith(key, chain.head.prefix) &&
+    if (value.exists() && !kv::IsTransientKey(key) &&
+        absl::StartsWith(kv::OwnerOfKey(key), chain.head.prefix) &&
         (value.expiry == 0 || value.expiry >= clocks[world_->SlotOf(key)])) {
       state[key] = value;
     }

@@ -480,11 +480,12 @@ void SimClient::SendTo(client::NodeIndex node) {
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;
       operation.floor = out.floor;
+      if (out.settles) operation.value.clear();
       for (const auto& [number, call] : foreign_) {
         if (call != out.operation) continue;
         call->OnSent(out.identity);
         const uint64_t left = static_cast<uint64_t>(std::max<client::Instant>(
-                                  0, call->deadline - Now())) *
+                                  0, out.deadline - Now())) *
                               kMicrosecond;
         if (server != nullptr)
           operation.deadline_nanos = server->clock().MonotonicNanos() + left;

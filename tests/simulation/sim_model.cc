@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <tuple>
+#include <variant>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
+#include "kv/collection/root.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/feed/feed_writer.h"
 #include "kv/transaction/open_transactions.h"
@@ -76,9 +79,33 @@ Model::Model(World* world, const std::vector<std::string>& keys)
 }
 
 void Model::AddKey(const std::string& name) {
+  if (keys_.contains(name)) return;
   Key& key = keys_[name];
   key.slot = world_->SlotOf(name);
   key.group = key.first_group = world_->first_map().OwnerOf(key.slot);
+}
+
+void Model::AddPagesOf(const kv::Request& request) {
+  const auto add = [this](const std::string& name, auto&&... /*use*/) {
+    if (!kv::IsPageKey(name) || keys_.contains(name)) return;
+    const Key& owner = keys_.at(std::string(kv::OwnerOfKey(name)));
+    keys_[name] = {.slot = owner.slot,
+                   .first_group = owner.first_group,
+                   .group = owner.group,
+                   .fenced_at = owner.fenced_at,
+                   .served_since = owner.served_since};
+  };
+  const auto* const transaction = request.As<kv::Transaction>();
+  transaction != nullptr ? kv::ForEachKeyOf(*transaction, add)
+                         : add(request.key);
+}
+
+bool Model::IsPageInUse(const std::string& page) const {
+  const auto root = keys_.find(kv::RootOfPage(page).value_or(""));
+  if (root == keys_.end()) return false;
+  const ModelValue& value = root->second.history.back().after;
+  return kv::IsCollection(value.type) &&
+         kv::ReadRootHeader(value.bytes)->id == kv::IdOfPage(page);
 }
 
 std::vector<std::string> Model::Keys() const {
@@ -163,7 +190,7 @@ void Model::Follow(LogFollower* log, const Committed& next) {
     return Fail(absl::StrCat("P17 ", applied.status().ToString()));
   if (!next.command) return;
   const kv::Command& command = *next.command;
-  if (kv::IsWrite(command.op) &&
+  if (kv::IsWrite(command.op) && !kv::IsPageKey(command.key) &&
       !absl::StartsWith(command.key, kApplicationPrefix) &&
       !absl::StartsWith(command.key, kWorkloadPrefix)) {
     if (Backups* backups = world_->backups())
@@ -174,8 +201,10 @@ void Model::Follow(LogFollower* log, const Committed& next) {
       "committed", log->group().value(), next.entry.index.value(),
       static_cast<uint64_t>(command.op), static_cast<uint64_t>(applied->code));
   NoteEndedSubscriptions(log->group(), subscriptions, machine.feed().table());
-  if (kv::TakesSession(command.op) && WasExecuted(*applied))
+  if (kv::TakesSession(command.op) && command.op != kv::Op::kSettleBatch &&
+      WasExecuted(*applied))
     Execute(*log, next, *applied);
+  if (command.op == kv::Op::kControl) FollowCollection(*log, command);
 
   for (auto& [name, key] : keys_) {
     FollowSlot(*log, name, &key);
@@ -190,11 +219,34 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   }
   Expire(*log, machine.clock().now);
   for (auto& [name, key] : keys_) {
-    if (Serves(*log, key)) CompareStored(*log, name, &key);
+    // Most pages are gone for good.
+    const KeyChange& last = key.history.back();
+    const bool is_gone = kv::IsPageKey(name) && !last.after.exists() &&
+                         last.stored != KeyChange::kNever;
+    if (!is_gone && Serves(*log, key)) CompareStored(*log, name, &key);
   }
   if (Backups* backups = world_->backups())
     backups->restores().OnCommitted(*log, command, *applied);
   if (Ranges* ranges = world_->ranges()) ranges->OnCommitted(machine, command);
+}
+
+void Model::FollowCollection(const LogFollower& log,
+                             const kv::Command& command) {
+  const std::optional<kv::Control> control = kv::DecodeControl(command.value);
+  const auto* const pages =
+      control ? std::get_if<kv::CollectPages>(&*control) : nullptr;
+  if (pages == nullptr) return;
+  ++step_;
+  for (const std::string& name : pages->keys) {
+    Key& key = keys_.at(name);
+    if (!Serves(log, key) || !key.history.back().after.exists() ||
+        log.machine().Get(name).value().found) {
+      continue;
+    }
+    if (IsPageInUse(name)) Fail("P40 a page that is in use is collected");
+    key.history.push_back({ChangeKind::kDelete, {}, step_});
+    ++world_->result().collected_pages;
+  }
 }
 
 void Model::NoteEndedSubscriptions(raft::GroupId group,
@@ -336,6 +388,10 @@ kv::Result Model::ExecuteTransaction(const kv::Transaction& transaction,
     }
   }
   kv::Result answer = kv::ResultOfTransaction(applied.old_value);
+  // A session may have rejected its receipt.
+  if (!transaction.receipts.empty() && answer.ok() && !answer.swapped) {
+    return answer;
+  }
   if (!Agrees(transaction, outcome, answer)) {
     Fail(
         absl::StrCat("P17 not serializable: ", DescribeTransaction(transaction),
@@ -398,7 +454,7 @@ void Model::Change(const kv::Step& write, const kv::StepResult& result) {
     change.after.expiry = before.expiry;
   }
   if (write.options.Has(kv::Option::kHash)) {
-    change.after.type = kv::ValueType::kHash;
+    change.after.type = kv::TypeOfMarkedValue(write.value);
   }
   if (change.kind == ChangeKind::kPut &&
       absl::c_any_of(key.history, [&](const KeyChange& old) {

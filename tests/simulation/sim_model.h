@@ -6,6 +6,7 @@
 //       a write is done at most once; the groups store what the model holds
 //   P18 no key expires early, or is seen after its time by the leader's clock;
 //       the clock follows true time; each expiry has its index record
+//   P40 only pages that no root refers to are collected
 #ifndef KV739_TESTS_SIMULATION_SIM_MODEL_H_
 #define KV739_TESTS_SIMULATION_SIM_MODEL_H_
 
@@ -47,7 +48,11 @@ class Model {
 
   // Before the first entry. For the keys of restores and workloads.
   void AddKey(const std::string& name);
+  // Before the request is sent. Their owners are known.
+  void AddPagesOf(const kv::Request& request);
   std::vector<std::string> Keys() const;
+  // Whether its root, as the model has it now, refers to its collection.
+  bool IsPageInUse(const std::string& page) const;
 
   uint64_t step() const { return step_; }
   const KeyHistory& HistoryOf(const std::string& key) const {
@@ -117,6 +122,7 @@ class Model {
   // Removes the group's keys that are due at its `clock` and have no intent.
   void Expire(const LogFollower& log, kv::Millis clock);
   void FollowSlot(const LogFollower& log, const std::string& name, Key* key);
+  void FollowCollection(const LogFollower& log, const kv::Command& command);
   void CompareStored(const LogFollower& log, const std::string& name, Key* key);
 
   void Execute(const LogFollower& log, const Committed& next,

@@ -227,6 +227,11 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   if (!p.zones.empty()) options.zone = p.zones[index()];
   options.loops = p.servers >= 10 ? 2 : 1;
   if (p.hold_back_ms != 2) options.full_mesh_servers = 0;
+  options.take_redis_batch = [this](server::Operation* batch) {
+    return std::ranges::any_of(world_->workloads(), [&](const auto& workload) {
+      return workload->TakeRedisBatch(this, batch);
+    });
+  };
   options.gather_from = p.gather_from;
   options.raft.hold_back_nanos = uint64_t{p.hold_back_ms} * 1'000'000;
   options.raft.quiesce_after_ticks = p.quiesce_after_ticks;

@@ -20,6 +20,7 @@
 #include "tests/simulation/world_losses.h"
 #include "tests/simulation/world_new_cluster.h"
 #include "tests/simulation/world_put_back.h"
+#include "tests/simulation/world_queues.h"
 #include "tests/simulation/world_range_deletes.h"
 #include "tests/simulation/world_ranges.h"
 #include "tests/simulation/world_redis.h"
@@ -128,13 +129,15 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kRedis, &NewRedisClients),
         std::pair(Fault::kLocks, &NewLockUsers),
         std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
-        std::pair(Fault::kLargeValues, &NewPressure)}) {
+        std::pair(Fault::kLargeValues, &NewPressure),
+        std::pair(Fault::kQueues, &NewQueueUsers)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }
 
 World::~World() {
   faults_.reset();
+  for (const auto& workload : workloads_) workload->Close();
   queue_.Clear();
   clients_.clear();
   servers_.clear();

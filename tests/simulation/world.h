@@ -114,6 +114,9 @@ struct Result {
   // Of the workloads and the write buffer.
   uint64_t large_values = 0;  // that were read
   uint64_t redis_commands = 0;
+  uint64_t popped_elements = 0;
+  uint64_t messages = 0;
+  uint64_t collected_pages = 0;
   uint64_t holds = 0;          // of locks and leases
   uint64_t range_deleted = 0;  // keys
   uint64_t write_outs = 0;

@@ -96,6 +96,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"write-buffer", 25, 0},
     {"wrong-dates", 30, 0},
     {"put-back", 70, 0},
+    {"queues", 30, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -170,6 +171,7 @@ void Reconcile(const Options& options, Profile* p) {
   for (size_t i = kApplicationKinds + 1; i < kApplicationKindsEnd; ++i) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
   }
+  if (requested(Fault::kQueues)) p->faults.set(kApplicationKinds);
   if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
   // Worlds that were asked for another kind keep their shape.
   if (p->has(Fault::kGrowth) || p->has(Fault::kRemovals) ||
@@ -266,8 +268,10 @@ void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
 
 void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
   if (p->old_server >= 0 || options.earlier != nullptr) {
-    Drop({Fault::kRedis, Fault::kLocks, Fault::kRangeDeletes}, p);
+    Drop({Fault::kRedis, Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues},
+         p);
   }
+  if (!p->has(Fault::kApplications)) Drop({Fault::kQueues}, p);
   // A deletion trusts the leader's store to show all of its keys.
   if (p->has(Fault::kHiddenKeys)) Drop({Fault::kRangeDeletes}, p);
   // These have links, disks, files or pages that are sized for small values.

@@ -108,6 +108,7 @@ enum class Fault : uint8_t {
   // more for the backups
   kWrongDates,  // on the backup's host
   kPutBack,     // see world_put_back.h
+  kQueues,      // for the applications; see world_queues.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

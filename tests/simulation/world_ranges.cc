@@ -9,6 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
 #include "kv/format/control.h"
 #include "kv/request/range.h"
 #include "tests/simulation/sim_clients.h"
@@ -278,6 +279,7 @@ std::string Ranges::CheckKeys(const Model::Call& call,
   const kv::ScanRequest covered = CoveredBy(*call.request.scan, page);
   std::map<std::string, const kv::ScanPage::Entry*> shown;
   for (const std::string& key : model_.Keys()) {
+    if (kv::IsPageKey(key)) continue;
     if (IsWithin(covered, key)) shown[key] = nullptr;
   }
   for (const kv::ScanPage::Entry& entry : page.entries) {

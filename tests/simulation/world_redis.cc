@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <map>
 #include <string>
 #include <utility>
@@ -13,10 +14,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/substitute.h"
-#include "server/frontend/redis/engine/executor.h"
-#include "server/frontend/redis/queues/hand_overs.h"
-#include "server/frontend/redis/session.h"
 #include "tests/simulation/sim_redis_keys.h"
+#include "tests/simulation/sim_redis_listener.h"
 #include "tests/simulation/world.h"
 
 namespace kv739::world {
@@ -58,8 +57,11 @@ class RedisClients : public Workload {
           keys_.emplace_back(absl::StrCat(kWorkloadPrefix, salt, ".", n)));
     }
     for (int n = 0; n < 4; ++n) {
-      if (n % 2 == 0) listeners_.emplace_back(this);
-      Next(&connections_.emplace_back(this, &listeners_.back().services));
+      if (n % 2 == 0) {
+        listeners_.emplace_back(this, redis::EngineOptions()).after_callback =
+            std::bind_front(&RedisClients::AfterCallback, this);
+      }
+      Next(&connections_.emplace_back(this, &listeners_.back()));
     }
     running_ = connections_.size();
   }
@@ -75,63 +77,9 @@ class RedisClients : public Workload {
     std::string reply;
   };
 
-  struct Listener : redis::Backend {
-    explicit Listener(RedisClients* clients)
-        : owner(*clients), client(clients->DrawClient()) {}
-
-    const server::Dispatcher& dispatcher() const override {
-      return owner.dispatcher_;
-    }
-    void Execute(const server::Sender& /*sender*/, kv::Request request,
-                 absl::Duration time_left, Done done) override {
-      owner.Execute(client, std::move(request),
-                    absl::ToInt64Nanoseconds(time_left),
-                    [this, done = std::make_shared<Done>(std::move(done))](
-                        const Model::Call& call, const kv::Result& result) {
-                      owner.told_unknown_ = false;
-                      (*done)(result);
-                      if (result.code == kv::Code::kUnknown &&
-                          call.request.IsWrite() && !owner.told_unknown_) {
-                        owner.Fail("an unknown outcome is not reported");
-                      }
-                      owner.CheckBatch(result.ok() ? call.step : 0);
-                    });
-    }
-    void Post(Task task) override {
-      After(absl::ZeroDuration(), std::move(task));
-    }
-    void After(absl::Duration delay, Task task) override {
-      owner.After(absl::ToInt64Nanoseconds(delay),
-                  [this, task = std::move(task)]() mutable {
-                    task();
-                    owner.CheckBatch(0);
-                  });
-    }
-    absl::Duration MonotonicTime() const override {
-      return absl::Nanoseconds(owner.world_->now());
-    }
-    absl::Time WallTime() const override {
-      return absl::FromUnixSeconds(1'700'000'000) + MonotonicTime();
-    }
-
-    RedisClients& owner;
-    SimClient* const client;
-    redis::Executor executor{
-        this, /*pool=*/nullptr, {.server_id = owner.random_.Next() << 8}};
-    redis::HandOvers hand_overs{this, &executor};
-    redis::Services services{
-        .backend = this, .executor = &executor, .hand_overs = &hand_overs};
-  };
-
-  struct Connection : redis::Session::Output {
-    Connection(RedisClients* clients, redis::Services* services)
-        : owner(*clients) {
-      const auto identity = std::make_shared<redis::Identity>();
-      owner.dispatcher_.Authenticate(&identity->sender);
-      session = std::make_shared<redis::Session>(
-          services, redis::ClientState{.initial_identity = identity}, this);
-    }
-    ~Connection() override { session->Detach(); }
+  struct Connection : SimRedisConnection {
+    Connection(RedisClients* clients, SimRedisListener* listener)
+        : SimRedisConnection(listener), owner(*clients) {}
 
     void Send(redis::Arguments command, Job job) {
       job.sent_step = owner.model().step();
@@ -139,14 +87,9 @@ class RedisClients : public Workload {
       session->Add({std::move(command)});
     }
     void Add(std::string reply) override { owner.OnReply(this, reply); }
-    bool IsFull() const override { return false; }
-    void OnProgress() override {}
     void Abort(absl::string_view why) override { owner.Fail(std::string(why)); }
-    uint64_t added_bytes() const override { return 0; }
-    uint64_t AcknowledgedBytes() override { return 0; }
 
     RedisClients& owner;
-    std::shared_ptr<redis::Session> session;
     std::deque<Job> waiting;
     bool last = false;  // this round, unless it fails
   };
@@ -205,6 +148,14 @@ class RedisClients : public Workload {
     if (!connection->waiting.empty()) return;
     if (!connection->last) return Next(connection);
     --running_;
+  }
+
+  void AfterCallback(const Model::Call* call, const kv::Result& result) {
+    if (!std::exchange(told_unknown_, false) && call != nullptr &&
+        result.code == kv::Code::kUnknown && call->request.IsWrite()) {
+      Fail("an unknown outcome is not reported");
+    }
+    CheckBatch(call != nullptr && result.ok() ? call->step : 0);
   }
 
   // The executor answers a batch in one callback, in the order of its jobs.
@@ -272,9 +223,8 @@ class RedisClients : public Workload {
     });
   }
 
-  const server::Dispatcher dispatcher_{std::make_shared<server::Access>()};
   std::vector<std::string> keys_;
-  std::deque<Listener> listeners_;
+  std::deque<SimRedisListener> listeners_;
   std::deque<Connection> connections_;
   uint64_t next_number_ = 0;
   // Of the current callback.

@@ -224,6 +224,17 @@ TEST_F(ApplicationTest, RedisLocksAndRangeDeletesRunTheSameWayTwice) {
   EXPECT_EQ(result.digest, run().digest);
 }
 
+TEST_F(ApplicationTest, QueuesRunTheSameWayTwice) {
+  const auto run = [] {
+    return RunWith({Fault::kQueues, Fault::kMoves, Fault::kKill}, 2);
+  };
+  const Result result = run();
+  EXPECT_GT(result.popped_elements, 20u);
+  EXPECT_GT(result.messages, 5u);
+  EXPECT_GT(result.collected_pages, 0u);
+  EXPECT_EQ(result.digest, run().digest);
+}
+
 TEST_F(ApplicationTest, LargeValuesPassWriteBuffersThatCrash) {
   const Result result = RunWith(
       {Fault::kLargeValues, Fault::kWriteBuffer, Fault::kMoves, Fault::kKill},

@@ -47,7 +47,12 @@ void Workload::Think(uint64_t most_ms, Task task) {
 
 void Workload::Execute(SimClient* client, kv::Request request,
                        uint64_t timeout_nanos, Done done) {
+  model().AddPagesOf(request);
   const Model::CallPointer call = model().Begin(request);
+  // A read that reserves does not confirm the leadership.
+  using enum kv::Extension::Reserve;
+  call->request.stale |=
+      request.reserve() == kWait || request.reserve() == kTry;
   client->Execute(
       std::move(request),
       [this, call](const client::WriteIdentity& identity) {

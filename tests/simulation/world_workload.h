@@ -29,9 +29,18 @@ class Workload {
   // Within a step of the server, which appends to its log.
   virtual void OnWrite(const SimServer& /*server*/,
                        const wal::GroupWrite& /*write*/) {}
+  // Within a step of the server; as HostOptions::take_redis_batch.
+  virtual bool TakeRedisBatch(SimServer* /*server*/,
+                              server::Operation* /*batch*/) {
+    return false;
+  }
+  // The world is about to be destroyed.
+  virtual void Close() {}
   void Fail(const std::string& what);
 
  protected:
+  friend class SimRedisListener;
+
   Model& model() const;
   SimClient* DrawClient();
   void After(uint64_t nanos, Task task);

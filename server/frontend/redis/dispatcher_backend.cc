@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "server/base/clock.h"
 
 namespace kv739::redis {
 
@@ -49,6 +50,37 @@ void DispatcherBackend::Execute(const server::Sender& sender,
   auto caller = std::make_shared<Caller>(this, last_id_, !request.IsWrite());
   dispatcher_->Execute(sender, server::Operation{std::move(request)},
                        std::move(caller), time_left);
+}
+
+void DispatcherBackend::ReadHere(const server::Sender& sender,
+                                 kv::Request request, absl::Duration time_left,
+                                 Done done) {
+  server::Operation operation{request};
+  operation.sink = std::make_shared<Caller>(this, ++last_id_, /*is_read=*/true);
+  const uint64_t id = last_id_;
+  if (!SubmitHere(sender, std::move(operation), time_left)) {
+    return Execute(sender, std::move(request), time_left, std::move(done));
+  }
+  callbacks_[id] = [this, sender, request = std::move(request),
+                    end = MonotonicTime() + time_left,
+                    done = std::move(done)](kv::Result result) mutable {
+    if (!IsOutage(result) || MonotonicTime() >= end) {
+      return done(std::move(result));
+    }
+    Execute(sender, std::move(request), end - MonotonicTime(), std::move(done));
+  };
+}
+
+bool DispatcherBackend::SubmitHere(const server::Sender& sender,
+                                   server::Operation&& operation,
+                                   absl::Duration time_left) {
+  operation.start_nanos = server::Clock::Real()->MonotonicNanos();
+  operation.deadline_nanos =
+      operation.start_nanos + absl::ToInt64Nanoseconds(time_left);
+  server::Dispatcher::Batch batch;
+  if (dispatcher_->Add(sender, std::move(operation), &batch)) return false;
+  dispatcher_->Submit(&batch);
+  return true;
 }
 
 void DispatcherBackend::OnResult(uint64_t id, kv::Result result) {

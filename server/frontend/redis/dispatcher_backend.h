@@ -27,6 +27,10 @@ class DispatcherBackend final : public Backend {
   // Requests are collected until SendRequests().
   void Execute(const server::Sender& sender, kv::Request request,
                absl::Duration time_left, Done done) override;
+  void ReadHere(const server::Sender& sender, kv::Request request,
+                absl::Duration time_left, Done done) override;
+  bool SubmitHere(const server::Sender& sender, server::Operation&& operation,
+                  absl::Duration time_left) override;
   void Post(Task task) override;
   void After(absl::Duration delay, Task task) override;
   absl::Duration MonotonicTime() const override;

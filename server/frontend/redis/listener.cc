@@ -10,10 +10,12 @@
 #include <cerrno>
 #include <functional>
 #include <map>
+#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/random/random.h"
+#include "absl/strings/str_join.h"
 #include "server/base/notification.h"
 #include "server/frontend/redis/commands/scan_positions.h"
 #include "server/frontend/redis/commands/script_store.h"
@@ -21,6 +23,7 @@
 #include "server/frontend/redis/engine/executor.h"
 #include "server/frontend/redis/messages/broker.h"
 #include "server/frontend/redis/queues/hand_overs.h"
+#include "server/frontend/redis/remote_batches.h"
 #include "server/log/logging.h"
 #include "server/os/open_files.h"
 #include "server/peer/tcp_options.h"
@@ -45,7 +48,15 @@ void SetClientOptions(int fd) {
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
 }
 
-EngineOptions CompleteEngineOptions(EngineOptions options, Broker* broker) {
+EngineOptions CompleteEngineOptions(EngineOptions options,
+                                    const ScriptLimits& scripts,
+                                    Broker* broker) {
+  options.settings = absl::StrJoin(
+      std::tuple(options.max_key_bytes, options.max_value_bytes,
+                 options.max_command_bytes, options.holds_popped,
+                 scripts.enabled, absl::ToInt64Milliseconds(scripts.time),
+                 scripts.memory_bytes),
+      " ");
   options.server_id = absl::Uniform<uint64_t>(absl::BitGen()) << 8;
   options.count_receivers = [broker](absl::string_view channel) {
     return broker->subscriptions().CountReceivers(channel);
@@ -83,11 +94,13 @@ class PollingListener final : public Listener, public Connection::Owner {
   void EndTurn();
   void WakeAll(absl::flat_hash_set<uint64_t>* ids);
   void ScheduleTimeCheck();
+  void Resubmit(server::Operation batch);
   void BeginStop();
   // A copy, because connections remove themselves when they close.
   std::vector<std::shared_ptr<Connection>> AllConnections() const;
 
   const std::shared_ptr<server::RedisCounts> counts_;
+  const std::shared_ptr<server::BatchInbox> inbox_;
   const absl::Duration stop_time_;
   const std::shared_ptr<server::Poller> poller_ =
       std::make_shared<server::Poller>();
@@ -99,6 +112,9 @@ class PollingListener final : public Listener, public Connection::Owner {
   Executor executor_;
   BlockedClients blocked_{&backend_};
   HandOvers hand_overs_{&backend_, &executor_};
+  RemoteBatches remote_{&services_, [this](server::Operation batch) {
+                          Resubmit(std::move(batch));
+                        }};
   ScriptStore scripts_;
   ScanPositions scan_positions_;
   std::array<char, 64 << 10> buffer_{};
@@ -118,12 +134,13 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
                                  std::vector<Socket> sockets,
                                  const ListenerOptions& options)
     : counts_(options.counts),
+      inbox_(options.batches),
       stop_time_(options.stop_time),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
-      engine_(CompleteEngineOptions(options.engine, &broker_)),
+      engine_(CompleteEngineOptions(options.engine, options.scripts, &broker_)),
       broker_(&backend_, engine_),
-      executor_(&backend_, pool_.get(), engine_),
+      executor_(&backend_, pool_.get(), engine_, &services_),
       scripts_(&backend_, pool_.get(), options.engine),
       shared_{options.connection, this, poller_.get(), &services_,
               absl::MakeSpan(buffer_)},
@@ -147,9 +164,19 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   Listen();
   poller_->SetTurnEnd([this] { EndTurn(); });
   poller_->Start();
+  inbox_->SetReceiver(
+      [this](server::Operation batch) { remote_.Take(std::move(batch)); });
+}
+
+// Its sender has been checked.
+void PollingListener::Resubmit(server::Operation batch) {
+  const server::Sender sender{.free = true,
+                              .in_sessions = batch.session_caller};
+  backend_.SubmitHere(sender, std::move(batch), engine_.timeout);
 }
 
 PollingListener::~PollingListener() {
+  inbox_->SetReceiver(nullptr);
   poller_->Post([this] { BeginStop(); });
   drained_.WaitForNotificationWithTimeout(stop_time_);
   poller_->Stop();
@@ -250,7 +277,7 @@ void PollingListener::EndTurn() {
   if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);
   shared_.ReportReplies();
   if (!shared_.replies_full()) WakeAll(&shared_.await_reply_memory);
-  if (stopping_ && connections_.empty() && hand_overs_.idle())
+  if (stopping_ && connections_.empty() && hand_overs_.idle() && remote_.idle())
     drained_.Notify();
   // They continue in the next turn, after the other sockets.
   if (!scheduled_.empty()) poller_->Post([] {});

@@ -13,6 +13,7 @@
 #include "server/frontend/redis/connection.h"
 #include "server/frontend/redis/engine/backend.h"
 #include "server/frontend/redis/script/script_pool.h"
+#include "server/request/batch_inbox.h"
 #include "server/request/dispatcher.h"
 #include "server/request/redis_counts.h"
 
@@ -28,6 +29,8 @@ struct ListenerOptions {
   uint16_t port = 0;  // for INFO
   std::shared_ptr<server::RedisCounts> counts =
       std::make_shared<server::RedisCounts>();
+  std::shared_ptr<server::BatchInbox> batches =
+      std::make_shared<server::BatchInbox>();
 };
 
 class Listener {

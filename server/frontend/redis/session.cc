@@ -148,8 +148,12 @@ std::string Session::Check(const Pending& next) const {
     return absl::StrCat("ERR Command not allowed inside a transaction: send '",
                         command->name, "' outside MULTI");
   }
-  return CheckKeyPermissions(*services_->backend, *client_.identity, *command,
-                             client_.database, next.arguments);
+  return CheckKeyPermissions(*command, client_.database, next.arguments,
+                             [this](absl::string_view key, bool writes) {
+                               return CheckPermission(*services_->backend,
+                                                      *client_.identity, key,
+                                                      writes);
+                             });
 }
 
 void Session::Run(Pending next, bool doomed) {
@@ -319,17 +323,6 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
                          *job.calls[0].removed, " elements: ", reply.substr(1));
   }
   output_->Add(std::move(reply));
-}
-
-void Session::OnUnknownCommand(absl::string_view name) {
-  services_->count_unknown(name);
-}
-
-void Session::ListKeys(Arguments arguments,
-                       absl::AnyInvocable<void(std::string)> done) {
-  const Command* const command = FindCommand(arguments[0]);
-  command->in_cluster(
-      {std::move(arguments), &client_, services_, std::move(done)});
 }
 
 bool Session::IsFull() const { return output_ == nullptr || output_->IsFull(); }

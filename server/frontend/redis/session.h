@@ -96,9 +96,6 @@ class Session final : public JobOwner,
   };
 
   void OnReply(const Job& job, std::string reply, bool gave_up) override;
-  void OnUnknownCommand(absl::string_view name) override;
-  void ListKeys(Arguments arguments,
-                absl::AnyInvocable<void(std::string)> done) override;
   bool IsFull() const override;
   void TakeBack(Job job) override;
   void OnProgress() override;

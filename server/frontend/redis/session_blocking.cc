@@ -48,7 +48,10 @@ std::optional<std::string> Session::OnAttempt(std::string reply, bool gave_up) {
   }
   if (!failed) {
     blocking_->keys = attempt->awaited;
-    blocking_->deadline = blocking_->started_at + attempt->timeout;
+    blocking_->deadline =
+        attempt->timeout_ms == 0
+            ? absl::InfiniteDuration()
+            : blocking_->started_at + absl::Milliseconds(attempt->timeout_ms);
     if (!attempt->arguments.empty())
       blocking_->call.arguments = attempt->arguments;
   }

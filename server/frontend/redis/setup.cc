@@ -101,6 +101,7 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.stop_time = absl::Milliseconds(settings.stop_timeout_ms) / 5;
   options.port = port;
   options.counts = parts.counts;
+  options.batches = parts.batches;
 
   ConnectionOptions& connection = options.connection;
   connection.trust.local = settings.trust_local && settings.redis_trust_local;

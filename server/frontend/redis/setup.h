@@ -11,6 +11,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "server/config/settings.h"
 #include "server/os/usable_memory.h"
+#include "server/request/batch_inbox.h"
 #include "server/request/dispatcher.h"
 #include "server/request/redis_counts.h"
 
@@ -26,6 +27,7 @@ struct FrontEndParts {
   const server::Dispatcher* dispatcher = nullptr;
   std::shared_ptr<server::RedisCounts> counts;
   server::Access::GetMap map;
+  std::shared_ptr<server::BatchInbox> batches;
 };
 
 class Listener;

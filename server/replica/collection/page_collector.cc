@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "raft/planted.h"
+
 namespace kv739::server {
 namespace {
 
@@ -26,7 +28,9 @@ bool PageCollector::MayCollect() const {
   const MapHolder::Map map = context_.map();
   const kv::StateMachine& machine = context_.machine();
   return leads_ && context_.ready() && machine.slots() != nullptr &&
-         map->feature_level >= kv::kCollectionLevel && !map->restore.running &&
+         map->feature_level >= kv::kCollectionLevel &&
+         (!map->restore.running ||
+          KV739_PLANTED(Y4_collection_during_a_restore)) &&
          map->epoch >= machine.map_floor();
 }
 

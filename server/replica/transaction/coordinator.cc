@@ -423,6 +423,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
   decide.others = MergeOutcomes(others);
   decide.others.holds = decide.others.holds && !run->outdated;
   decide.own = std::move(own.part);
+  decide.own.receipts = run->whole().receipts;
   decide.positions = std::move(own.positions);
   Operation entry;
   entry.action = kv::Action::kDecide;

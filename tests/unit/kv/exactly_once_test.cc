@@ -6,8 +6,10 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
+#include "kv/request/transaction.h"
 #include "kv/session_table.h"
 #include "kv/state_machine.h"
 #include "tests/unit/kv/state_support.h"
@@ -51,6 +53,45 @@ Command Make(Op op, absl::string_view value, SessionId session,
   c.floor = floor;
   c.expected = expected;
   return c;
+}
+
+// Puts `value`, with a receipt for each of these sequences.
+std::string PutWithReceipts(const std::string& value, SessionId session,
+                            const std::vector<Sequence>& sequences) {
+  Transaction transaction;
+  transaction.branches[kThen] = {{Action::kPut, "k", value}};
+  for (const Sequence sequence : sequences) {
+    transaction.receipts.push_back({session, sequence, 1, "answer " + value});
+  }
+  return TransactionRequest(transaction, Extend())->body->encoded;
+}
+
+TEST_P(ExactlyOnce, ABatchIsEitherCommittedOrSettled) {
+  const SessionId s = group_.OpenSession();
+  const auto commits = [&](const std::string& transaction) {
+    return ResultOfTransaction(
+               group_.Do(Op::kTransaction, "k", transaction).old_value)
+        .swapped;
+  };
+  const auto settle = [&](Sequence sequence) {
+    return group_.Do(Op::kSettleBatch, "k", "", s, sequence, 1).old_value;
+  };
+  const std::string large(kMaxInlineOldValueBytes, 'L');
+  EXPECT_TRUE(commits(PutWithReceipts(large, s, {1, 2})));
+  EXPECT_EQ(settle(3), "");
+  ASSERT_TRUE(group_.machine().Reload().ok());
+  EXPECT_FALSE(commits(PutWithReceipts("again", s, {1})));
+  EXPECT_FALSE(commits(PutWithReceipts("settled", s, {4, 3})));
+  EXPECT_FALSE(commits(PutWithReceipts("no session", s + 1, {4})));
+  EXPECT_FALSE(commits(PutWithReceipts("too far", s, {kSessionWindow + 1})));
+  EXPECT_EQ(settle(2), "answer " + large);
+  EXPECT_EQ(settle(4), "");
+  EXPECT_EQ(group_.machine().Get("k")->value, large);
+}
+
+TEST(Receipts, HaveTheDocumentedBytes) {
+  EXPECT_EQ(absl::BytesToHexString(PutWithReceipts("v", 5, {6})),
+            "00010200016b0176000105060108616e737765722076");
 }
 
 // Every answer that is remembered, asked for again at once, after others,

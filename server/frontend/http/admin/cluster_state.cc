@@ -11,6 +11,7 @@
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 #include "server/http/exceptions.h"
+#include "server/os/usable_memory.h"
 
 namespace kv739::gateway {
 namespace {
@@ -24,6 +25,13 @@ constexpr absl::Duration kTooOld = absl::Minutes(1);
 constexpr size_t kBusiestSlots = 256;
 constexpr size_t kSlowRequests = 100;
 constexpr size_t kEvents = 100;
+// Longer than the console's pauses.
+constexpr absl::Duration kUnusedClientTime = absl::Seconds(15);
+
+// The answers of all servers take much memory, and so do their connections.
+bool IsLargeCluster(const kv::ClusterMap& map) {
+  return map.nodes.size() > kv::kMostServersOfFullMesh;
+}
 
 bool HasResponded(const admin::GroupView& group) {
   return absl::c_any_of(group.members, [](const admin::MemberView& member) {
@@ -162,7 +170,10 @@ ClusterState::ClusterState(std::function<Map()> map,
   const auto add = [this](Report report, auto ask) {
     questions_.try_emplace(report, [this, ask] {
       const auto client = Client();
-      return client == nullptr ? Stopping() : ask(client.get());
+      if (client == nullptr) return Stopping();
+      http::Response response = ask(client.get());
+      if (IsLargeCluster(*map_())) server::ReturnFreedMemoryNow();
+      return response;
     });
   };
   add(Report::kStatus, std::bind_front(&ClusterState::AskStatus, this));
@@ -180,6 +191,8 @@ void ClusterState::Stop() {
     stopped_ = true;
     if (client_ != nullptr) client_->Cancel();
   }
+  stopping_.Notify();
+  if (dropper_ != nullptr) dropper_->Stop();
   for (auto& [report, question] : questions_) question.Stop();
 }
 
@@ -187,6 +200,12 @@ std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
   const Map map = map_();
   const std::lock_guard lock(mutex_);
   if (stopped_) return nullptr;
+  is_used_ = true;
+  if (IsLargeCluster(*map) && !std::exchange(drops_client_, true)) {
+    if (dropper_ == nullptr)
+      dropper_ = std::make_unique<server::BackgroundThread>();
+    dropper_->Run([this] { DropClientWhenUnused(); });
+  }
   if (client_ != nullptr && epoch_ == map->epoch) return client_;
   kv::ClusterFile file;
   for (const kv::NodeInfo& node : map->nodes) {
@@ -197,6 +216,17 @@ std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
   client_ = std::make_shared<admin::ClusterClient>(std::move(file), security_);
   client_->RetrySlowServers();
   return client_;
+}
+
+void ClusterState::DropClientWhenUnused() {
+  std::shared_ptr<admin::ClusterClient> unused;
+  while (unused == nullptr &&
+         !stopping_.WaitForNotificationWithTimeout(kUnusedClientTime)) {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(is_used_, false) || client_.use_count() > 1) continue;
+    unused = std::move(client_);
+    drops_client_ = false;
+  }
 }
 
 http::Response ClusterState::AskStatus(admin::ClusterClient* client) {

@@ -20,6 +20,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/find_security.h"
 #include "server/base/background.h"
+#include "server/base/notification.h"
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
@@ -71,13 +72,15 @@ class ClusterState {
   void Get(Report report, http::Reply reply) {
     questions_.at(report).Ask(std::move(reply));
   }
-  // For the servers of the newest map; null when stopped.
+  // For the servers of the newest map; null when stopped. In a large cluster,
+  // its connections close soon after the last call of this.
   std::shared_ptr<admin::ClusterClient> Client();
   // Ends what is being asked.
   void Stop();
 
  private:
   http::Response AskStatus(admin::ClusterClient* client);
+  void DropClientWhenUnused();
 
   const std::function<Map()> map_;
   const std::shared_ptr<GrpcSecurity> security_;
@@ -85,6 +88,10 @@ class ClusterState {
   bool stopped_ = false;
   uint64_t epoch_ = 0;
   std::shared_ptr<admin::ClusterClient> client_;
+  bool is_used_ = false;  // since `dropper_` last looked
+  bool drops_client_ = false;
+  std::unique_ptr<server::BackgroundThread> dropper_;
+  server::Notification stopping_;
 
   // Of the thread of kStatus: an earlier look tells a member that stands still
   // from one that lags.

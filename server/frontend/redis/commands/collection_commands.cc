@@ -173,8 +173,7 @@ bool ReadTimeout(const KeyContext& c, size_t n) {
 void BeginAttempt(const KeyContext& c, absl::Duration timeout) {
   Attempt* const attempt = c.call().attempt.get();
   if (attempt == nullptr) return;
-  attempt->timeout =
-      timeout == absl::ZeroDuration() ? absl::InfiniteDuration() : timeout;
+  attempt->timeout_ms = absl::ToInt64Milliseconds(timeout);
   attempt->awaited.clear();
   attempt->held.reset();
 }

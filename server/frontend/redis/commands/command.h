@@ -135,6 +135,8 @@ void CountAllDatabases(Services* services,
 std::string WrongArity(absl::string_view name);
 std::string UnknownCommand(const Arguments& arguments);
 std::string UnknownSubcommand(const Arguments& arguments);
+// KEYS and SCAN, which scripts may call too.
+bool ListsKeys(const Command& command);
 // For EVAL and its variants. Empty if their number of keys is valid.
 absl::string_view CheckScriptKeyCount(const Arguments& arguments);
 

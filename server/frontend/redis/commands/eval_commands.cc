@@ -10,34 +10,12 @@
 #include "server/frontend/redis/commands/permissions.h"
 #include "server/frontend/redis/engine/evaluation.h"
 #include "server/frontend/redis/engine/key_context.h"
+#include "server/frontend/redis/engine/script_pass.h"
 
 namespace kv739::redis {
 namespace {
 
 constexpr size_t kFirstScriptKey = 3;
-
-bool ListsKeys(const Command& command) {
-  const absl::string_view name = command.name;
-  return name == "keys" || name == "scan";
-}
-
-// It does not see the writes of its own batch.
-std::string ListKeysForScript(const Pass& pass, const Arguments& arguments) {
-  struct Listing {
-    server::Notification done;
-    std::string reply;
-  };
-  const auto listing = std::make_shared<Listing>();
-  pass.backend->Post([owner = pass.job->owner.get(), arguments, listing] {
-    owner->ListKeys(arguments, [listing](std::string reply) {
-      listing->reply = std::move(reply);
-      listing->done.Notify();
-    });
-  });
-  return pass.runner->Await(listing->done)
-             ? std::move(listing->reply)
-             : EncodeError("UNAVAILABLE the server is shutting down");
-}
 
 // The error, or empty.
 std::string CheckScriptCall(const KeyContext& eval, const Command* command,
@@ -60,26 +38,32 @@ std::string CheckScriptCall(const KeyContext& eval, const Command* command,
   }
   if (eval.keys().ExceedsLimits())
     return TooLargeForTransaction(*eval.pass().options);
-  return CheckKeyPermissions(*eval.pass().backend, eval.identity(), *command,
-                             eval.call().database, arguments);
+  const Identity& identity = eval.identity();
+  if (identity.sender.free && identity.write_denial.empty()) return "";
+  return CheckKeyPermissions(*command, eval.call().database, arguments,
+                             [&](absl::string_view key, bool writes) {
+                               return eval.pass().CheckPermission(identity, key,
+                                                                  writes);
+                             });
 }
 
-std::string RunScriptCall(KeyContext& eval, const Arguments& arguments,
+std::string RunScriptCall(KeyContext& eval, Arguments arguments,
                           Protocol protocol) {
   const Command* const command = FindCommand(arguments[0]);
   const std::string error = CheckScriptCall(eval, command, arguments);
   if (!error.empty()) return EncodeError(error);
   if (command->on_keys == nullptr) {
-    return ListKeysForScript(eval.pass(), arguments);
+    return eval.pass().scripts->ListKeys(std::move(arguments),
+                                         eval.call().database);
   }
-  const Call call =
-      command->CallWith(arguments, eval.call().database, eval.Random());
+  const Call call = command->CallWith(std::move(arguments),
+                                      eval.call().database, eval.Random());
   Reply reply(protocol);
   KeyContext context(&eval.pass(), &eval.identity(), &call, &reply);
   // One read for all keys of a command. MSET needs none.
   if (command->keys.step == 1 && command->keys.last != command->keys.first &&
       command->Has(Command::kRead | Command::kWrite)) {
-    command->ForEachKey(arguments.size(), [&context](size_t n) {
+    command->ForEachKey(context.size(), [&context](size_t n) {
       context.keys().Prefetch(context.Key(n));
     });
   }
@@ -108,21 +92,26 @@ void RunEval(KeyContext& c) {
   const int64_t count = ParseInteger(c[2]).value_or(0);
   Pass& pass = c.pass();
   PrefetchScriptKeys(c, kFirstScriptKey, count);
-  if (pass.runner == nullptr || !c.keys().AwaitPages()) {
+  if (pass.scripts == nullptr || !c.keys().AwaitPages()) {
     pass.needs_runner = true;
     return;
   }
-  const absl::StatusOr<std::string> reply = pass.runner->Run(
+  const absl::StatusOr<std::string> reply = pass.scripts->Run(
       *c.call().script, words.first(count), words.subspan(count),
       c.reply().protocol(), c.call().seed,
-      [&c](const Arguments& arguments, Protocol protocol) {
-        return RunScriptCall(c, arguments, protocol);
+      [&c](Arguments arguments, Protocol protocol) {
+        return RunScriptCall(c, std::move(arguments), protocol);
       });
   if (reply.ok()) return c.reply().Encoded(*reply);
   pass.abort = std::string(reply.status().message());
 }
 
 }  // namespace
+
+bool ListsKeys(const Command& command) {
+  const absl::string_view name = command.name;
+  return name == "keys" || name == "scan";
+}
 
 absl::string_view CheckScriptKeyCount(const Arguments& arguments) {
   const std::optional<int64_t> count = ParseInteger(arguments[2]);

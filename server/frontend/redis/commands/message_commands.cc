@@ -15,14 +15,15 @@ namespace {
 
 void RunPublish(KeyContext& c) {
   const std::string error =
-      CheckPermission(*c.pass().backend, c.identity(), c[1], /*writes=*/true);
+      c.pass().CheckPermission(c.identity(), c[1], /*writes=*/true);
   if (!error.empty()) return c.reply().Error(error);
   const std::string record =
       kv::EncodeFields(MessageRecord(Message{c[1], c[2]}));
   if (!c.CheckValueSize(record.size())) return;
   c.keys().Publish(record);
   const auto& count = c.pass().options->count_receivers;
-  c.reply().Count(count ? count(c[1]) : 0);
+  const std::optional<uint64_t>& known = c.call().receivers;
+  c.reply().Count(known ? *known : count ? count(c[1]) : 0);
 }
 
 absl::StatusOr<Query> ParseQuery(const Arguments& arguments) {

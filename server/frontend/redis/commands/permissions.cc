@@ -2,17 +2,15 @@
 
 namespace kv739::redis {
 
-std::string CheckKeyPermissions(const Backend& backend,
-                                const Identity& identity,
-                                const Command& command, Database database,
-                                const Arguments& arguments) {
+std::string CheckKeyPermissions(
+    const Command& command, Database database, const Arguments& arguments,
+    absl::FunctionRef<std::string(absl::string_view, bool)> check) {
   std::string error;
   if (!command.Has(Command::kRead | Command::kWrite)) return error;
   command.ForEachKey(arguments.size(), [&](size_t n) {
     if (!error.empty()) return;
     error =
-        CheckPermission(backend, identity, StoredKey(database, arguments[n]),
-                        command.Has(Command::kWrite));
+        check(StoredKey(database, arguments[n]), command.Has(Command::kWrite));
   });
   return error;
 }

@@ -4,17 +4,17 @@
 
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "kv/request/redis_key_names.h"
 #include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/engine/backend.h"
 
 namespace kv739::redis {
 
-// The error, or empty. The number of arguments has been checked. Any thread.
-std::string CheckKeyPermissions(const Backend& backend,
-                                const Identity& identity,
-                                const Command& command, Database database,
-                                const Arguments& arguments);
+// The error, or empty. The number of arguments has been checked. `check` is
+// CheckPermission() for the caller.
+std::string CheckKeyPermissions(
+    const Command& command, Database database, const Arguments& arguments,
+    absl::FunctionRef<std::string(absl::string_view, bool)> check);
 
 }  // namespace kv739::redis
 

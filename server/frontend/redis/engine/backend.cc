@@ -36,11 +36,18 @@ absl::string_view ErrorCodeOf(const kv::Result& failure) {
 
 }  // namespace
 
+raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key) {
+  return map == nullptr || map->groups.size() <= 1
+             ? raft::GroupId()
+             : map->OwnerOf(map->SlotOf(key));
+}
+
 std::string CredentialsOf(const Identity& identity) {
   const server::Caller& caller = identity.sender.requester.caller;
-  if (caller == nullptr) return "";
-  return caller->token.empty() ? absl::StrCat("c", caller->certificate)
-                               : absl::StrCat("t", caller->token);
+  const absl::string_view writes = identity.write_denial.empty() ? "w" : "r";
+  if (caller == nullptr) return std::string(writes);
+  return caller->token.empty() ? absl::StrCat(writes, "c", caller->certificate)
+                               : absl::StrCat(writes, "t", caller->token);
 }
 
 bool IsOutage(const kv::Result& failure) {
@@ -54,6 +61,15 @@ bool IsOutage(const kv::Result& failure) {
 
 std::string DescribeFailure(const kv::Result& failure) {
   return absl::StrCat(ErrorCodeOf(failure), " ", failure.message);
+}
+
+bool IsGranted(const Identity& identity, absl::string_view stored_key,
+               bool writes) {
+  const server::Caller& caller = identity.sender.requester.caller;
+  return (!writes || identity.write_denial.empty()) &&
+         (identity.sender.free ||
+          (caller != nullptr &&
+           caller->May(writes ? Role::kWriter : Role::kReader, stored_key)));
 }
 
 std::string CheckPermission(const Backend& backend, const Identity& identity,

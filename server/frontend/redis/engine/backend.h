@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/strings/string_view.h"
@@ -45,9 +46,14 @@ struct EngineOptions {
   uint64_t server_id = 0;  // random, with its lowest byte 0
   // The subscribers of a channel on this server. Any thread.
   std::function<uint64_t(absl::string_view)> count_receivers = {};
+  // A server runs another's batches only if these are equal.
+  std::string settings = {};
 
   bool HasCollections() const {
     return !map || map()->feature_level >= kv::kCollectionLevel;
+  }
+  bool RunsAtLeader() const {
+    return map && map()->feature_level >= kv::kRedisBatchLevel;
   }
   // Of one command, EXEC or script.
   size_t max_keys() const {
@@ -70,6 +76,18 @@ class Backend {
   // As Dispatcher::Execute(), which retries through leader changes.
   virtual void Execute(const server::Sender& sender, kv::Request request,
                        absl::Duration time_left, Done done) = 0;
+  // The same for a read of a group that this server probably leads.
+  virtual void ReadHere(const server::Sender& sender, kv::Request request,
+                        absl::Duration time_left, Done done) {
+    Execute(sender, std::move(request), time_left, std::move(done));
+  }
+  // To this server's replica, which usually answers through the operation's
+  // sink within the call. False if it was not submitted. Any thread.
+  virtual bool SubmitHere(const server::Sender& /*sender*/,
+                          server::Operation&& /*operation*/,
+                          absl::Duration /*time_left*/) {
+    return false;
+  }
   virtual void Post(Task task) = 0;  // any thread
   virtual void After(absl::Duration delay, Task task) = 0;
   virtual absl::Duration MonotonicTime() const = 0;  // any thread
@@ -81,6 +99,9 @@ class Backend {
 inline constexpr absl::string_view kResultDropped =
     "too many large values are being read; retry later";
 
+// `map` may be null.
+raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key);
+
 // Tells callers apart whose requests cannot share a transaction.
 std::string CredentialsOf(const Identity& identity);
 
@@ -89,6 +110,9 @@ bool IsOutage(const kv::Result& failure);
 // The error that a client gets for a failed request, starting with its code.
 std::string DescribeFailure(const kv::Result& failure);
 
+// False if CheckPermission() may deny it. This logs nothing.
+bool IsGranted(const Identity& identity, absl::string_view stored_key,
+               bool writes);
 // The error if the caller may not read or write the stored key, or the keys
 // with this prefix; otherwise empty. A denial goes to the audit log. Any
 // thread.

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "server/frontend/redis/engine/script_pass.h"
 
 namespace kv739::redis {
 namespace {
@@ -20,9 +21,10 @@ constexpr absl::Duration kBatchScriptTime = absl::Milliseconds(100);
 
 // Advances only in a pass that runs scripts.
 absl::Duration ScriptClock(const Pass& pass) {
-  return pass.runner == nullptr || KV739_PLANTED(Y3_only_one_script_has_a_limit)
+  return pass.scripts == nullptr ||
+                 KV739_PLANTED(Y3_only_one_script_has_a_limit)
              ? absl::ZeroDuration()
-             : pass.backend->MonotonicTime();
+             : pass.scripts->MonotonicTime();
 }
 
 bool WatchedKeysHold(const Job& job, Workspace& keys) {
@@ -35,7 +37,6 @@ bool WatchedKeysHold(const Job& job, Workspace& keys) {
 
 // A replay has no limits: its transaction has already taken effect.
 void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
-  pass->job = &job;
   if (job.reply) return reply->Encoded(*job.reply);
   if (!WatchedKeysHold(job, *pass->keys)) return reply->NullArray();
   if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
@@ -69,6 +70,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   evaluation.replies.reserve(jobs.size());
   size_t& reply_bytes = evaluation.reply_bytes;
   const absl::Duration end = ScriptClock(*pass) + kBatchScriptTime;
+  keys.Read(jobs.front().first_key);
   for (const Job& job : jobs) {
     Reply reply(job.protocol, pass->max_reply_bytes);
     keys.BeginJob();
@@ -84,6 +86,9 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     }
     if (evaluation.abort) break;
     reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();
+    if (pass->scripts != nullptr) {
+      pass->scripts->EndJob(std::exchange(evaluation.replies.back(), {}));
+    }
     if (pass->rest || keys.missing().size() >= kBatchMissingKeys ||
         keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
         keys.written_bytes() >= kBatchWrittenBytes ||

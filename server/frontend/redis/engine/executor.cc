@@ -11,8 +11,10 @@
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/base/notification.h"
-#include "server/frontend/redis/engine/evaluation.h"
-#include "server/frontend/redis/engine/requests.h"
+#include "server/frontend/redis/commands/services.h"
+#include "server/frontend/redis/engine/batch.h"
+#include "server/frontend/redis/engine/remote_owner.h"
+#include "server/frontend/redis/engine/script_batch.h"
 
 namespace kv739::redis {
 namespace {
@@ -21,15 +23,12 @@ namespace {
 constexpr size_t kFewComparisons = 4;
 // Until then, a batch that gets the keys which it asks for gets more time.
 constexpr size_t kFewConflicts = 2;
+// Then the next batch goes too, so that a slow job holds up no others.
+constexpr absl::Duration kLongestGathering = absl::Milliseconds(100);
+// A client nearby sends its next command this soon after a reply.
+constexpr absl::Duration kNextCommandTime = absl::Milliseconds(1);
 // Enough for the results of any transaction, if no value is repeated.
 constexpr size_t kUnreservedReplyBytes = 2 * kv::kMaxTransactionResultBytes;
-
-template <typename Predicate>
-bool AnyCall(absl::Span<const Job> jobs, Predicate holds) {
-  return absl::c_any_of(jobs, [&holds](const Job& job) {
-    return !job.reply && absl::c_any_of(job.calls, holds);
-  });
-}
 
 // A deferred step has met a value that it cannot change or return.
 bool IsRejectedByValue(kv::Code code) {
@@ -45,76 +44,11 @@ void NoteOwner(const Job& job, std::vector<std::shared_ptr<JobOwner>>* owners) {
 
 }  // namespace
 
-struct Executor::Batch {
-  explicit Batch(std::vector<Job> all, size_t most = kMaxBatchJobs)
-      : jobs(std::move(all)), count(std::min(jobs.size(), most)) {}
-
-  absl::Span<const Job> current() const { return {jobs.data(), count}; }
-  const std::shared_ptr<const Identity>& identity() const {
-    return jobs.front().identity;
-  }
-  absl::Duration deadline() const {
-    absl::Duration earliest = absl::InfiniteDuration();
-    for (const Job& job : current())
-      earliest = std::min(earliest, job.deadline);
-    return earliest;
-  }
-  void Halve() {
-    count = (count + 1) / 2;
-    halved = true;
-    known_keys.clear();
-  }
-  void ForgetReads() {
-    workspace.reset();
-    evaluation = {};
-    fetched.clear();
-    fetched_bytes = 0;
-    atomic = true;
-    guessed.clear();
-    if (reservation) std::exchange(reservation, nullptr)->Release();
-  }
-  void ExtendDeadline(absl::Duration deadline) {
-    for (Job& job : jobs) job.deadline = std::max(job.deadline, deadline);
-  }
-  bool MayWrite() const {
-    return AnyCall(current(), [](const Call& call) { return call.may_write; });
-  }
-
-  std::vector<Job> jobs;
-  size_t count;  // the first jobs, which this attempt runs
-  bool halved = false;
-  bool may_defer = true;
-  absl::string_view obstacle = "it could not be executed";  // for a timeout
-  std::unique_ptr<Turn> turn;
-
-  std::shared_ptr<Reservation> reservation;
-  uint64_t since_unix_ms = 0;  // of its first one
-  size_t conflicts = 0;
-  // After a conflict: where it was, and the keys to fetch in the first read.
-  std::string contended_key;
-  std::vector<std::string> known_keys;
-
-  KeyStates fetched;
-  bool atomic = true;  // `fetched` is of one instant
-  bool may_guess = true;
-  std::vector<std::string> guessed;  // in `fetched`, but never read
-
-  ReadBudget::Reservation memory;
-  size_t fetched_bytes = 0;
-  size_t part_bytes = 0;  // of the replies to earlier parts of the first job
-
-  // Of the last pass.
-  std::optional<Workspace> workspace;
-  Pass pass;
-  Evaluation evaluation;
-  std::optional<FetchedKeys> interruption;  // a script's read that has failed
-  size_t comparisons = 0;
-};
-
 Executor::Executor(Backend* backend, ScriptPool* pool,
-                   const EngineOptions& options)
+                   const EngineOptions& options, Services* services)
     : backend_(backend),
       pool_(pool),
+      services_(services),
       options_(options),
       budget_(backend, options.read_memory),
       last_holder_(options.server_id) {}
@@ -150,12 +84,18 @@ void Executor::Evaluate(BatchPtr batch) {
   });
   const bool on_pool =
       has_script && (batch->pass.needs_runner || !batch->fetched.empty());
-  batch->workspace.emplace(&batch->fetched, batch->may_defer && !has_script,
-                           &options_);
+  // A receipt has the replies before the commit.
+  batch->workspace.emplace(
+      &batch->fetched, batch->may_defer && !has_script && !batch->is_remote(),
+      &options_);
   batch->pass = {backend_, &options_, backend_->WallTime(), &*batch->workspace};
   batch->pass.max_reply_bytes =
       std::min(options_.max_command_bytes,
                batch->memory.exclusive ? SIZE_MAX : budget_.max_shared_bytes());
+  if (batch->is_remote()) {
+    batch->pass.max_reply_bytes =
+        std::min(batch->pass.max_reply_bytes, kv::kMaxReceiptBytes);
+  }
   if (!on_pool) {
     batch->evaluation = redis::Evaluate(batch->current(), &batch->pass);
     return OnEvaluated(std::move(batch));
@@ -181,12 +121,13 @@ void Executor::Evaluate(BatchPtr batch) {
 // waits for a read, which must not wait for a batch that needs a thread.
 void Executor::RunScripts(Batch& batch, ScriptRunner& runner) {
   if (batch.reservation) batch.reservation->set_idle(false);
-  batch.pass.runner = &runner;
-  batch.workspace->SetLoader([this, &batch, &runner] {
-    if (batch.interruption) return false;
+  const auto load = [&](const std::vector<std::string>& keys) {
+    // Now its first key is known.
+    if (MayForward(batch)) return false;
+    if (ReadHere(batch, keys, runner)) return true;
     const auto done = std::make_shared<server::Notification>();
-    backend_->Post([this, &batch, done] {
-      Read(batch, batch.workspace->missing(), /*may_wait=*/false,
+    backend_->Post([this, &batch, keys, done]() mutable {
+      Read(batch, std::move(keys), /*may_wait=*/false,
            [this, &batch, done](FetchedKeys fetched) {
              if (!Keep(batch, fetched)) batch.interruption = std::move(fetched);
              done->Notify();
@@ -197,13 +138,41 @@ void Executor::RunScripts(Batch& batch, ScriptRunner& runner) {
       batch.interruption = {kv::Failure(kv::Code::kClosed, "stopping")};
     }
     return !batch.interruption;
-  });
-  batch.evaluation = redis::Evaluate(batch.current(), &batch.pass);
-  batch.workspace->SetLoader(nullptr);
+  };
+  batch.evaluation = EvaluateScripts(batch.current(), &batch.pass,
+                                     batch.fetched, runner, services_, load);
+}
+
+// The budget learns of these bytes only after the pass.
+bool Executor::ReadHere(Batch& batch, const std::vector<std::string>& keys,
+                        ScriptRunner& runner) {
+  constexpr size_t kMostUnbudgetedBytes = 2 << 20;
+  if (!batch.is_remote() || batch.reservation == nullptr ||
+      batch.fetched_bytes > kMostUnbudgetedBytes) {
+    return false;
+  }
+  std::optional<FetchedKeys> fetched =
+      FetchKeysHere(backend_,
+                    {.identity = batch.identity(),
+                     .keys = keys,
+                     .deadline = batch.deadline(),
+                     .roots = &batch.fetched,
+                     .reservation = batch.reservation,
+                     .led_here = batch.jobs.front().remote->group()},
+                    runner);
+  if (!fetched) return false;
+  for (const auto& [key, state] : fetched->states) {
+    if (state.value) batch.fetched_bytes += state.value->bytes();
+  }
+  return Keep(batch, *fetched);
 }
 
 void Executor::OnEvaluated(BatchPtr batch) {
   const Evaluation& evaluation = batch->evaluation;
+  if (evaluation.overflowed && batch->is_remote()) {
+    const size_t fitting = evaluation.replies.size();
+    return OnRepliesTooLarge(std::move(batch), fitting);
+  }
   if (evaluation.overflowed &&
       batch->pass.max_reply_bytes < options_.max_command_bytes) {
     return WaitForMemory(std::move(batch), options_.max_command_bytes);
@@ -250,8 +219,12 @@ void Executor::Fetch(BatchPtr batch) {
     absl::c_sort(keys);
     keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
   }
-  if (batch->fetched.empty() && batch->MayWrite() && !TakeTurn(*batch, keys)) {
-    return budget_.Release(&batch->memory);
+  if (batch->fetched.empty() && batch->MayWrite()) {
+    const std::optional<std::string> lane = LaneOf(*batch, keys);
+    if (!(lane ? TakeLane(*batch, *lane) : TakeTurn(*batch, "", keys))) {
+      return budget_.Release(&batch->memory);
+    }
+    if (lane && !batch->is_remote()) return Forward(std::move(batch));
   }
   if (MayGuess(*batch)) {
     batch->workspace.reset();
@@ -267,18 +240,25 @@ void Executor::Fetch(BatchPtr batch) {
        });
 }
 
-bool Executor::TakeTurn(Batch& batch, const std::vector<std::string>& keys) {
-  QueueKey wanted(CredentialsOf(*batch.identity()), "");
+bool Executor::TakeTurn(Batch& batch, absl::string_view scope,
+                        const std::vector<std::string>& keys) {
+  QueueKey wanted(absl::StrCat(scope, ":", CredentialsOf(*batch.identity())),
+                  "");
   if (batch.turn == nullptr) {
     for (const std::string& key : keys) {
       wanted.second = key;
       const auto other = turns_.find(wanted);
       if (other == turns_.end()) continue;
       KV739_PROBE(redis_batch_queues_for_a_key);
-      other->second->waiting.push_back(std::move(batch.jobs));
+      Turn& turn = *other->second;
+      turn.waiting.push_back(std::move(batch.jobs));
+      if (turn.waiting.size() == turn.expected) {
+        backend_->Post(
+            [this, turn = turn.shared_from_this()] { EndTurn(*turn); });
+      }
       return false;
     }
-    batch.turn = std::make_unique<Turn>();
+    batch.turn = std::make_shared<Turn>();
   }
   for (const std::string& key : keys) {
     wanted.second = key;
@@ -286,6 +266,14 @@ bool Executor::TakeTurn(Batch& batch, const std::vector<std::string>& keys) {
       batch.turn->keys.push_back(wanted);
     }
   }
+  return true;
+}
+
+bool Executor::TakeLane(Batch& batch, absl::string_view lane) {
+  if (!TakeTurn(batch, lane, {""})) return false;
+  backend_->After(kLongestGathering, [this, weak = std::weak_ptr(batch.turn)] {
+    if (const std::shared_ptr<Turn> turn = weak.lock()) EndTurn(*turn);
+  });
   return true;
 }
 
@@ -316,6 +304,7 @@ void Executor::Read(Batch& batch, std::vector<std::string> keys, bool may_wait,
     fetch.waits_at = is_one_group ? keys.front() : batch.contended_key;
   }
   fetch.keys = std::move(keys);
+  if (batch.is_remote()) fetch.led_here = batch.jobs.front().remote->group();
   if (AnyCall(batch.current(),
               [](const Call& call) { return call.needs_values; })) {
     fetch.may_hold = [this, &batch,
@@ -426,8 +415,15 @@ void Executor::WaitForMemory(BatchPtr batch, size_t bytes) {
 }
 
 void Executor::Commit(BatchPtr batch) {
-  kv::Transaction transaction = batch->workspace->MakeTransaction();
+  std::optional<kv::Transaction>& of_scripts = batch->evaluation.transaction;
+  kv::Transaction transaction =
+      of_scripts ? *std::move(of_scripts) : batch->workspace->MakeTransaction();
   batch->comparisons = transaction.comparisons.size();
+  if (batch->is_remote() && !AddReceipts(*batch, &transaction)) {
+    const size_t fitting = batch->count / 2;
+    return OnRepliesTooLarge(std::move(batch), fitting);
+  }
+  batch->has_receipts = !transaction.receipts.empty();
   if (transaction.branches[kv::kThen].empty() &&
       (batch->atomic || batch->comparisons == 0)) {
     return backend_->Post([this, batch = std::move(batch)]() mutable {
@@ -441,18 +437,20 @@ void Executor::Commit(BatchPtr batch) {
   const Batch& state = *batch;
   std::optional<kv::Extension> extension;
   if (state.reservation) extension = state.reservation->End();
+  if (!extension && state.has_receipts) extension.emplace();
   if (extension) extension->only_removes = !state.pass.adds;
   // A pop whose outcome is unknown would lose its element.
-  const bool pops =
-      transaction.Writes() && AnyCall(state.current(), [](const Call& call) {
-        return call.attempt != nullptr && call.attempt->awaited.empty() &&
-               call.may_write;
-      });
-  const absl::Duration deadline =
-      pops ? backend_->MonotonicTime() + absl::Hours(1) : state.deadline();
+  const bool pops = transaction.Writes() && !state.is_remote() &&
+                    AnyCall(state.current(), [](const Call& call) {
+                      return call.attempt != nullptr &&
+                             call.attempt->awaited.empty() && call.may_write;
+                    });
   std::string first_key = extension ? transaction.first_key() : "";
   RunTransaction(backend_, *state.identity(), std::move(transaction),
-                 state.workspace->has_deferred(), extension, deadline,
+                 {.deadline = state.deadline(),
+                  .needs_results = state.workspace->has_deferred(),
+                  .needs_outcome = pops,
+                  .extension = extension},
                  [this, batch = std::move(batch), key = std::move(first_key)](
                      TransactionOutcome outcome) mutable {
                    if (batch->reservation) {
@@ -486,7 +484,10 @@ void Executor::OnCommitted(BatchPtr batch, TransactionOutcome outcome) {
   }
   if (code != kv::Code::kOk)
     return OnFailure(std::move(batch), outcome.failure);
-  if (!outcome.result.succeeded) return OnConflict(std::move(batch), "");
+  if (!outcome.result.succeeded) {
+    return batch->has_receipts ? SettleRemote(std::move(batch))
+                               : OnConflict(std::move(batch), "");
+  }
   if (deferred) {
     batch->workspace->AddResults(std::move(outcome.result.results),
                                  &batch->fetched);
@@ -549,6 +550,7 @@ void Executor::OnFailure(BatchPtr batch, const kv::Result& failure) {
 // Fails the jobs whose outcome is unknown or whose time is up, and all later
 // ones of their owners. Jobs that joined the batch later are tried again.
 void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
+  if (batch->is_remote()) return GiveUpRemote(std::move(batch), failure);
   const std::string error = EncodeError(DescribeFailure(failure));
   const bool unknown = failure.code == kv::Code::kUnknown;
   const absl::Duration expired =
@@ -578,12 +580,13 @@ void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
 }
 
 void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
+  if (batch->is_remote()) return FinishRemote(std::move(batch), replies);
   if (batch->pass.rest) {
     replies.pop_back();
     batch->jobs[replies.size()].calls[0] = *std::move(batch->pass.rest);
   }
   if (!batch->pass.unknown_command.empty()) {
-    batch->jobs.front().owner->OnUnknownCommand(batch->pass.unknown_command);
+    services_->count_unknown(batch->pass.unknown_command);
   }
   std::vector<std::shared_ptr<JobOwner>> owners;
   for (size_t n = 0; n < replies.size(); ++n) {
@@ -615,6 +618,8 @@ void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
 void Executor::Continue(BatchPtr batch,
                         std::vector<std::shared_ptr<JobOwner>> owners) {
   if (batch->reservation) batch->reservation->Release();
+  const size_t expected =
+      owners.size() + (batch->turn ? batch->turn->waiting.size() : 0);
   if (!batch->jobs.empty()) {
     auto rest = std::make_unique<Batch>(
         std::move(batch->jobs),
@@ -625,12 +630,20 @@ void Executor::Continue(BatchPtr batch,
   }
   budget_.Release(&batch->memory);
   for (const auto& owner : std::exchange(owners, {})) owner->OnProgress();
-  if (batch->turn) EndTurn(*batch->turn);
+  if (!batch->turn) return;
+  if (!batch->was_forwarded || expected <= 1 ||
+      batch->turn->waiting.size() >= expected) {
+    return EndTurn(*batch->turn);
+  }
+  // Otherwise the connections would form two halves that wait for each other.
+  batch->turn->expected = expected;
+  backend_->After(kNextCommandTime,
+                  [this, turn = batch->turn] { EndTurn(*turn); });
 }
 
 void Executor::EndTurn(Turn& turn) {
-  for (const QueueKey& key : turn.keys) turns_.erase(key);
-  std::deque<std::vector<Job>>& waiting = turn.waiting;
+  for (const QueueKey& key : std::exchange(turn.keys, {})) turns_.erase(key);
+  std::deque<std::vector<Job>> waiting = std::exchange(turn.waiting, {});
   if (waiting.empty()) return;
   std::vector<Job> jobs;
   while (
@@ -640,7 +653,8 @@ void Executor::EndTurn(Turn& turn) {
     waiting.pop_front();
   }
   auto batch = std::make_unique<Batch>(std::move(jobs));
-  batch->turn = std::make_unique<Turn>(Turn{.waiting = std::move(waiting)});
+  batch->turn = std::make_shared<Turn>();
+  batch->turn->waiting = std::move(waiting);
   Start(std::move(batch));
 }
 

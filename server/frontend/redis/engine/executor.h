@@ -3,9 +3,11 @@
 // versions of those. Jobs that may write reserve the keys that they fetch, so
 // they seldom have to start again.
 //
-// While a batch has such keys, this server's other jobs that want one of them
-// wait here. All that wait for a batch, from any connections with the same
-// credentials, then share one read and one commit.
+// Such a batch goes to the server that leads the group of its first key, if it
+// can, and that server's executor runs it. Jobs with the same credentials wait
+// for the batch that is in flight to their group, and there for the one that is
+// running. All that have waited then share one read and one commit. If batches
+// run where they were received, they wait only for one that has their keys.
 //
 // Keys that are expected not to exist are not fetched. If one does exist, the
 // commit reads them instead of writing.
@@ -18,6 +20,7 @@
 #include <cstddef>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -31,6 +34,7 @@
 namespace kv739::redis {
 
 struct FetchedKeys;
+struct Services;
 struct TransactionOutcome;
 
 // Of one Submit(), and of the jobs that a queue merges.
@@ -38,22 +42,26 @@ inline constexpr size_t kMaxBatchJobs = 1024;
 
 class Executor {
  public:
-  Executor(Backend* backend, ScriptPool* pool, const EngineOptions& options);
+  Executor(Backend* backend, ScriptPool* pool, const EngineOptions& options,
+           Services* services);
   ~Executor();
 
   // The jobs have the same identity. The owner is called later, and submits
   // nothing until all of them are answered or handed back.
   void Submit(const std::shared_ptr<JobOwner>& owner, std::vector<Job> jobs);
+  // Jobs with the same Job::remote, which gets the outcome of the first commit.
+  void SubmitRemote(std::vector<Job> jobs);
   ReadBudget& budget() { return budget_; }
 
  private:
   struct Batch;
   using BatchPtr = std::unique_ptr<Batch>;
-  using QueueKey = std::pair<std::string, std::string>;  // credentials, key
+  using QueueKey = std::pair<std::string, std::string>;  // scope, key
   // Of one batch.
-  struct Turn {
+  struct Turn : std::enable_shared_from_this<Turn> {
     std::vector<QueueKey> keys;
     std::deque<std::vector<Job>> waiting;
+    size_t expected = 0;  // after its batch: it ends once this many wait
   };
 
   void Start(BatchPtr batch);
@@ -61,9 +69,14 @@ class Executor {
   void OnEvaluated(BatchPtr batch);
   void Abort(BatchPtr batch);
   void RunScripts(Batch& batch, ScriptRunner& runner);
+  bool ReadHere(Batch& batch, const std::vector<std::string>& keys,
+                ScriptRunner& runner);
   void Fetch(BatchPtr batch);
   // False: its jobs wait for another batch.
-  bool TakeTurn(Batch& batch, const std::vector<std::string>& keys);
+  bool TakeTurn(Batch& batch, absl::string_view scope,
+                const std::vector<std::string>& keys);
+  // The same for all batches of a group, but for a limited time.
+  bool TakeLane(Batch& batch, absl::string_view lane);
   void Read(Batch& batch, std::vector<std::string> keys, bool may_wait,
             absl::AnyInvocable<void(FetchedKeys)> done);
   // False, with `fetched` unchanged, unless it has all keys.
@@ -82,11 +95,34 @@ class Executor {
   void Continue(BatchPtr batch, std::vector<std::shared_ptr<JobOwner>> owners);
   void EndTurn(Turn& turn);
 
+  // In executor_forwarding.cc.
+  bool MayForward(const Batch& batch) const;  // any thread
+  // None unless the batch is from another server, or is to be forwarded. Then
+  // this sets Job::first_key.
+  std::optional<std::string> LaneOf(Batch& batch,
+                                    const std::vector<std::string>& keys);
+  void Forward(BatchPtr batch);
+  void OnForwarded(BatchPtr batch, const kv::Result& result);
+  void RunHere(BatchPtr batch, bool for_a_while);
+  void SplitByOwner(BatchPtr batch);
+
+  // In executor_remote.cc.
+  // False if the replies are too large.
+  static bool AddReceipts(const Batch& batch, kv::Transaction* transaction);
+  void OnRepliesTooLarge(BatchPtr batch, size_t fitting_jobs);
+  void SettleRemote(BatchPtr batch);
+  void GiveUpRemote(BatchPtr batch, const kv::Result& failure);
+  void FinishRemote(BatchPtr batch, const std::vector<std::string>& replies);
+  void ContinueRemote(BatchPtr batch);
+
   Backend* const backend_;
   ScriptPool* const pool_;
+  Services* const services_;
   const EngineOptions options_;
   ReadBudget budget_;
   absl::flat_hash_map<QueueKey, Turn*> turns_;
+  // Until then the batches of a group run here.
+  absl::flat_hash_map<raft::GroupId, absl::Duration> declined_until_;
   uint64_t last_holder_;
   // By a hash of the key: the last one that was expected to be missing existed.
   // So those who wait for a lock poll with reads, and not with log entries.

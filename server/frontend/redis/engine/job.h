@@ -7,11 +7,13 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/container/inlined_vector.h"
-#include "absl/functional/any_invocable.h"
 #include "absl/time/time.h"
+#include "absl/types/span.h"
 #include "kv/base/types.h"
 #include "kv/request/redis_key_names.h"
 #include "server/frontend/redis/engine/backend.h"
@@ -22,6 +24,7 @@
 namespace kv739::redis {
 
 class KeyContext;
+class RemoteOwner;
 struct Job;
 
 inline constexpr absl::string_view kEarlierCommandFailed =
@@ -32,25 +35,32 @@ inline constexpr absl::string_view kEarlierCommandFailed =
 struct HeldElement {
   std::string list;  // the stored key
   std::string order;
+  static auto Fields(auto& self) { return std::tie(self.list, self.order); }
 };
 
-// One attempt of a blocking command. The session reads it after the reply.
-struct Attempt {
+// What a handler sets of an Attempt.
+struct AttemptOutcome {
   struct Key {
     std::string key;          // stored
     kv::Version version = 0;  // 0: any element would do
+    static auto Fields(auto& self) { return std::tie(self.key, self.version); }
   };
 
+  // Without these, the reply is final; otherwise it is the one for a timeout.
+  std::vector<Key> awaited;
+  uint64_t timeout_ms = 0;  // 0: none
+  Arguments arguments;      // for the next attempt, if they differ
+  std::optional<HeldElement> held;
+  static auto Fields(auto& self) {
+    return std::tie(self.awaited, self.timeout_ms, self.arguments, self.held);
+  }
+};
+
+// One attempt of a blocking command. The session reads it after the reply.
+struct Attempt : AttemptOutcome {
   bool is_first = true;
   std::vector<std::string> passed;  // keys for which earlier clients wait
   std::atomic<bool> cancelled = false;
-
-  // The handler sets the rest. Without `awaited`, the reply is final; otherwise
-  // it is the one for a timeout.
-  std::vector<Key> awaited;
-  absl::Duration timeout;
-  Arguments arguments;  // for the next attempt, if they differ
-  std::optional<HeldElement> held;
 };
 
 struct Call {
@@ -66,12 +76,17 @@ struct Call {
   // These are set only outside MULTI and scripts.
   std::shared_ptr<Attempt> attempt;
   std::optional<uint64_t> removed;  // by the earlier parts of a large removal
+  // Of a PUBLISH: the subscribers on the server that has received it.
+  std::optional<uint64_t> receivers;
 };
 
 struct WatchedKey {
   std::string key;  // stored
   kv::Version version = 0;
   kv::Millis expiry = 0;
+  static auto Fields(auto& self) {
+    return std::tie(self.key, self.version, self.expiry);
+  }
 };
 
 // Threads: the listener's.
@@ -81,10 +96,6 @@ class JobOwner {
   // In the order of the jobs. With `gave_up`, the cluster did not respond in
   // time, and all later jobs of this owner fail too.
   virtual void OnReply(const Job& job, std::string reply, bool gave_up) = 0;
-  virtual void OnUnknownCommand(absl::string_view name) = 0;  // in a script
-  // Runs KEYS or SCAN for a script.
-  virtual void ListKeys(Arguments arguments,
-                        absl::AnyInvocable<void(std::string)> done) = 0;
   // While true, the jobs that have not run are handed back, in their order.
   virtual bool IsFull() const = 0;
   virtual void TakeBack(Job job) = 0;
@@ -106,10 +117,24 @@ struct Job {
   Protocol protocol = Protocol::kResp2;
   std::shared_ptr<const Identity> identity;
 
-  // The executor sets these.
+  // If the job is the first of a batch, that depends on this key before any
+  // other, so its group is the home of the commit.
+  std::string first_key;
+
+  // Of a job from another server, instead of `owner`.
+  std::shared_ptr<RemoteOwner> remote;
+  // Otherwise the executor sets these.
   std::shared_ptr<JobOwner> owner;
   absl::Duration deadline;  // Backend::MonotonicTime()
 };
+
+// Of the calls that have yet to run.
+template <typename Predicate>
+bool AnyCall(absl::Span<const Job> jobs, Predicate holds) {
+  return absl::c_any_of(jobs, [&holds](const Job& job) {
+    return !job.reply && absl::c_any_of(job.calls, holds);
+  });
+}
 
 }  // namespace kv739::redis
 

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/request/request.h"
+#include "server/frontend/redis/engine/script_pass.h"
 
 namespace kv739::redis {
 namespace {
@@ -42,6 +43,13 @@ std::string StoredKeyIfValid(const EngineOptions& options, Database database,
                              absl::string_view key) {
   return ValidateKey(options, database, key).ok() ? StoredKey(database, key)
                                                   : "";
+}
+
+std::string Pass::CheckPermission(const Identity& identity,
+                                  absl::string_view key, bool writes) const {
+  return scripts != nullptr
+             ? scripts->CheckPermission(identity, key, writes)
+             : redis::CheckPermission(*backend, identity, key, writes);
 }
 
 void KeyContext::Run() {

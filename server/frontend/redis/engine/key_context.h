@@ -15,16 +15,21 @@
 
 namespace kv739::redis {
 
+class ScriptPass;
+
 // What the commands of one pass over a batch share.
 struct Pass {
-  Backend* backend = nullptr;
+  // As the function in backend.h.
+  std::string CheckPermission(const Identity& identity, absl::string_view key,
+                              bool writes) const;
+
+  Backend* backend = nullptr;  // in the server
   const EngineOptions* options = nullptr;
   absl::Time now;
   Workspace* keys = nullptr;
-  ScriptRunner* runner = nullptr;  // null on the listener's thread
+  ScriptPass* scripts = nullptr;  // in the Lua process
 
   size_t max_reply_bytes = 0;  // of one job, unless the pass is a replay
-  const Job* job = nullptr;    // that is running
   bool adds = false;           // see Call
   // The current job has done one part of a large removal: its next call.
   std::optional<Call> rest;

@@ -14,6 +14,7 @@ namespace {
 
 // With less, a write to a healthy cluster could end with an unknown outcome.
 constexpr absl::Duration kLeastRequestTime = absl::Milliseconds(150);
+constexpr size_t kPagesOfPart = 384;
 
 bool CanGoAlone(const kv::Transaction& transaction, bool needs_results) {
   if (transaction.size() != 1 || !transaction.comparisons.empty()) return false;
@@ -34,6 +35,34 @@ TransactionOutcome OutcomeOfTransaction(kv::Result result) {
   if (!result.ok()) return {std::move(result)};
   return {{}, std::move(*result.transaction)};
 }
+
+// From the last key to the first. A page counts only with the root that it was
+// found by.
+kv::Transaction ReadsOfKeys(absl::Span<const std::string> keys,
+                            const KeyFetch& fetch) {
+  kv::Transaction reads;
+  std::set<std::string> roots;
+  for (auto key = keys.rbegin(); key != keys.rend(); ++key) {
+    reads.branches[kv::kThen].push_back({kv::Action::kGet, *key});
+    if (auto root = kv::RootOfPage(*key)) roots.insert(*std::move(root));
+  }
+  if (KV739_PLANTED(Y4_pages_read_without_their_root)) roots.clear();
+  for (const std::string& root : roots) {
+    const auto read = fetch.roots->find(root);
+    reads.comparisons.push_back(
+        {kv::Comparison::Kind::kVersion, root,
+         read == fetch.roots->end() ? 0 : read->second.version});
+  }
+  return reads;
+}
+
+struct AwaitedResult final : server::ReplySink {
+  void Deliver(kv::Result reply) override { result = std::move(reply); }
+  void Flush() override { done.Notify(); }
+
+  kv::Result result;
+  server::Notification done;
+};
 
 // The keys of one group, or without a reservation all keys.
 struct FetchLane {
@@ -60,8 +89,6 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
   }
 
  private:
-  static constexpr size_t kPagesOfPart = 384;
-
   raft::GroupId GroupOf(absl::string_view key) const {
     return fetch_.reservation ? fetch_.reservation->GroupOf(key)
                               : raft::GroupId();
@@ -78,29 +105,18 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
     }
   }
 
-  // A page counts only with the root that it was found by.
   void Send(FetchLane* lane, bool waits) {
     lane->part_size = std::min(lane->part_size, lane->keys.size());
-    kv::Transaction reads;
-    std::set<std::string> roots;
-    for (size_t n = 1; n <= lane->part_size; ++n) {
-      const std::string& key = lane->keys[lane->keys.size() - n];
-      reads.branches[kv::kThen].push_back({kv::Action::kGet, key});
-      if (auto root = kv::RootOfPage(key)) roots.insert(*std::move(root));
-    }
-    if (KV739_PLANTED(Y4_pages_read_without_their_root)) roots.clear();
-    for (const std::string& root : roots) {
-      reads.comparisons.push_back({kv::Comparison::Kind::kVersion, root,
-                                   fetch_.roots->at(root).version});
-    }
-    std::optional<kv::Extension> extension;
+    kv::Transaction reads =
+        ReadsOfKeys(absl::MakeSpan(lane->keys).last(lane->part_size), fetch_);
+    TransactionOptions options{fetch_.deadline};
     if (fetch_.reservation) {
-      extension = fetch_.reservation->Take(reads.first_key(), waits);
+      options.extension = fetch_.reservation->Take(reads.first_key(), waits);
+      options.reads_here = GroupOf(reads.first_key()) == fetch_.led_here;
     }
     ++in_flight_;
     RunTransaction(
-        backend_, *fetch_.identity, std::move(reads),
-        /*needs_results=*/true, extension, fetch_.deadline,
+        backend_, *fetch_.identity, std::move(reads), options,
         [self = shared_from_this(), lane](TransactionOutcome outcome) {
           self->OnPart(lane, std::move(outcome));
         });
@@ -153,15 +169,18 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
 
 }  // namespace
 
+absl::Duration TimeLeft(const Backend& backend, absl::Duration deadline) {
+  return std::max(deadline - backend.MonotonicTime(), kLeastRequestTime);
+}
+
 void RunTransaction(Backend* backend, const Identity& identity,
-                    kv::Transaction transaction, bool needs_results,
-                    const std::optional<kv::Extension>& extension,
-                    absl::Duration deadline,
+                    kv::Transaction transaction,
+                    const TransactionOptions& options,
                     absl::AnyInvocable<void(TransactionOutcome)> done) {
-  const absl::Duration time_left =
-      std::max(deadline - backend->MonotonicTime(), kLeastRequestTime);
+  const absl::Duration time_left = TimeLeft(*backend, options.deadline);
+  const std::optional<kv::Extension>& extension = options.extension;
   std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
-  if (!extension && CanGoAlone(transaction, needs_results)) {
+  if (!extension && CanGoAlone(transaction, options.needs_results)) {
     kv::Request request{std::move(steps.front())};
     if (request.key.size() > kv::kMaxKeyBytes) request.extension = kv::Extend();
     if (request.action == kv::Action::kPut) {
@@ -183,7 +202,9 @@ void RunTransaction(Backend* backend, const Identity& identity,
                             std::string(status.message()))});
         });
   }
-  backend->Execute(identity.sender, *std::move(request), time_left,
+  request->needs_outcome = options.needs_outcome;
+  const auto send = options.reads_here ? &Backend::ReadHere : &Backend::Execute;
+  (backend->*send)(identity.sender, *std::move(request), time_left,
                    [done = std::move(done)](kv::Result result) mutable {
                      done(OutcomeOfTransaction(std::move(result)));
                    });
@@ -199,6 +220,36 @@ void FetchKeys(Backend* backend, KeyFetch fetch,
                absl::AnyInvocable<void(FetchedKeys)> done) {
   std::make_shared<FetchRun>(backend, std::move(fetch), std::move(done))
       ->Start();
+}
+
+std::optional<FetchedKeys> FetchKeysHere(Backend* backend,
+                                         const KeyFetch& fetch,
+                                         ScriptRunner& runner) {
+  if (fetch.keys.size() > kPagesOfPart ||
+      !std::ranges::all_of(fetch.keys, [&fetch](const std::string& key) {
+        return fetch.reservation->GroupOf(key) == fetch.led_here;
+      })) {
+    return std::nullopt;
+  }
+  absl::StatusOr<kv::Request> request = kv::TransactionRequest(
+      ReadsOfKeys(fetch.keys, fetch),
+      kv::Extend(fetch.reservation->With(kv::Extension::Reserve::kTry)));
+  if (!request.ok()) return std::nullopt;
+  const auto awaited = std::make_shared<AwaitedResult>();
+  server::Operation operation{*std::move(request)};
+  operation.sink = awaited;
+  if (!backend->SubmitHere(fetch.identity->sender, std::move(operation),
+                           TimeLeft(*backend, fetch.deadline)) ||
+      !runner.Await(awaited->done) || !awaited->result.ok() ||
+      !awaited->result.transaction->succeeded) {
+    return std::nullopt;
+  }
+  FetchedKeys fetched;
+  auto key = fetch.keys.rbegin();
+  for (kv::StepResult& read : awaited->result.transaction->results) {
+    fetched.states[*key++] = KeyState::Of(std::move(read));
+  }
+  return fetched;
 }
 
 }  // namespace kv739::redis

@@ -14,6 +14,7 @@
 #include "kv/request/transaction.h"
 #include "server/frontend/redis/engine/backend.h"
 #include "server/frontend/redis/engine/reservation.h"
+#include "server/frontend/redis/engine/script.h"
 #include "server/frontend/redis/engine/value.h"
 
 namespace kv739::redis {
@@ -23,12 +24,22 @@ struct TransactionOutcome {
   kv::TransactionResult result;
 };
 
+// For a request.
+absl::Duration TimeLeft(const Backend& backend, absl::Duration deadline);
+
+struct TransactionOptions {
+  absl::Duration deadline;
+  bool needs_results = true;
+  bool needs_outcome = false;  // as in kv::Request
+  bool reads_here = false;     // see Backend::ReadHere()
+  std::optional<kv::Extension> extension;
+};
+
 // Sends a lone get or increment as such, which is cheaper. The same goes for a
 // put if the caller needs no result. `done` is called later.
 void RunTransaction(Backend* backend, const Identity& identity,
-                    kv::Transaction transaction, bool needs_results,
-                    const std::optional<kv::Extension>& extension,
-                    absl::Duration deadline,
+                    kv::Transaction transaction,
+                    const TransactionOptions& options,
                     absl::AnyInvocable<void(TransactionOutcome)> done);
 
 struct FetchedKeys {
@@ -55,11 +66,17 @@ struct KeyFetch {
   // Its group is reserved first, and only that request waits for other holders.
   // Empty: none waits.
   std::string waits_at;
+  std::optional<raft::GroupId> led_here;  // only with a reservation
 };
 
 // Reads at one instant if the values fit in one result, otherwise in parts.
 void FetchKeys(Backend* backend, KeyFetch fetch,
                absl::AnyInvocable<void(FetchedKeys)> done);
+// The same for a script's thread, which it blocks, and without the listener's.
+// None unless `led_here` has the keys and returns them all in one part.
+std::optional<FetchedKeys> FetchKeysHere(Backend* backend,
+                                         const KeyFetch& fetch,
+                                         ScriptRunner& runner);
 
 }  // namespace kv739::redis
 

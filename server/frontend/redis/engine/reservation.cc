@@ -13,9 +13,7 @@ using Reserve = kv::Extension::Reserve;
 }  // namespace
 
 raft::GroupId Reservation::GroupOf(absl::string_view key) const {
-  return map_ == nullptr || map_->groups.size() <= 1
-             ? raft::GroupId()
-             : map_->OwnerOf(map_->SlotOf(key));
+  return redis::GroupOf(map_.get(), key);
 }
 
 kv::Extension Reservation::With(Reserve mode) const {

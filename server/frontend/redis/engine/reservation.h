@@ -31,10 +31,11 @@ class Reservation : public std::enable_shared_from_this<Reservation> {
         identity_(std::move(identity)),
         age_(age) {}
 
-  raft::GroupId GroupOf(absl::string_view key) const;
+  raft::GroupId GroupOf(absl::string_view key) const;  // any thread
   bool empty() const { return keys_.empty(); }
   // For a read of keys in the group of `key`. Only the first may wait.
   kv::Extension Take(absl::string_view key, bool may_wait);
+  kv::Extension With(kv::Extension::Reserve mode) const;  // any thread
   // For the commit.
   kv::Extension End();
   // The commit, with this first key, has run.
@@ -46,7 +47,6 @@ class Reservation : public std::enable_shared_from_this<Reservation> {
   void set_idle(bool idle) { idle_ = idle; }  // any thread
 
  private:
-  kv::Extension With(kv::Extension::Reserve mode) const;
   void SendToAll(kv::Extension::Reserve mode);
   void ScheduleRenewal();
 

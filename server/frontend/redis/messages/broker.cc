@@ -6,6 +6,7 @@
 #include "kv/base/fields.h"
 #include "kv/base/page_key.h"
 #include "kv/request/range.h"
+#include "raft/planted.h"
 
 namespace kv739::redis {
 namespace {
@@ -70,6 +71,8 @@ void Broker::TakeEvents(const std::shared_ptr<kv::Watch>& watch) {
 void Broker::StopWatch(const std::string& error) {
   std::exchange(watch_, nullptr)->Close();
   started_ = listening_ = false;
+  if (KV739_PLANTED(Y5_gap_in_messages_is_silent) && !subscriptions_.empty())
+    return StartWatch();
   subscriptions_.ForEachSubscriber([](Subscriber* one) { one->OnGap(); });
   for (Done& done : std::exchange(waiting_, {})) done(error);
 }

@@ -49,9 +49,6 @@ class HandOvers::Settlement final : public JobOwner {
         owner_.Add(std::move(entry));
     }
   }
-  void OnUnknownCommand(absl::string_view /*name*/) override {}
-  void ListKeys(Arguments /*arguments*/,
-                absl::AnyInvocable<void(std::string)> /*done*/) override {}
   bool IsFull() const override { return false; }
   void TakeBack(Job /*job*/) override {}
   void OnProgress() override {}

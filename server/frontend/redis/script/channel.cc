@@ -39,7 +39,7 @@ std::optional<ScriptMessage> ScriptChannel::Receive(size_t max_bytes,
   ScriptMessage message;
   uint64_t size = 0;
   if (!header.Fixed64(&size) || size > max_bytes ||
-      !header.Enum(ScriptMessage::Kind::kReply, &message.kind)) {
+      !header.Enum(ScriptMessage::Kind::kLast, &message.kind)) {
     return std::nullopt;
   }
   begin_ += kMessageHeaderBytes;

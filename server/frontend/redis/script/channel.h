@@ -11,29 +11,15 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
+#include "server/frontend/redis/engine/script.h"
 
 namespace kv739::redis {
 
 struct ScriptMessage {
-  // Strings in a list are encoded by kv::AppendBytes().
-  enum class Kind : uint8_t {
-    // From the server.
-    kCompile,    // the source
-    kRun,        // protocol, seed, SHA-1, source, KEYS and ARGV with counts
-    kCallReply,  // RESP
-    // From the Lua process.
-    kReady,  // empty, or why it cannot be confined
-    kCall,   // the protocol, then the arguments
-    kLog,    // the text of redis.log()
-    kReply,  // RESP; for kCompile nothing, or the error
-  };
+  using Kind = ScriptMessageKind;
   Kind kind = Kind::kReady;
   absl::string_view payload;
 };
-
-// Of a kCall message. Lua's stack holds no more arguments.
-inline constexpr size_t kMaxCallBytes = 16 << 20;
-inline constexpr size_t kMaxCallArguments = 8000;
 
 // The exit status of a Lua process that has reached its memory limit.
 inline constexpr int kExitOutOfMemory = 70;

@@ -1,10 +1,12 @@
 #include "server/frontend/redis/script/confinement.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <seccomp.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -47,18 +49,6 @@ absl::Status LowerLimit(int resource, rlim_t value) {
   return absl::OkStatus();
 }
 
-absl::Status LimitAddressSpace(uint64_t more_bytes) {
-  constexpr char kPath[] = "/proc/self/statm";
-  const int fd = ::open(kPath, O_RDONLY);
-  std::array<char, 32> text = {};
-  if (fd < 0 || ::read(fd, text.data(), text.size() - 1) < 0) {
-    return FailedStep(kPath, errno);
-  }
-  ::close(fd);
-  const uint64_t pages = std::strtoull(text.data(), nullptr, 10);
-  return LowerLimit(RLIMIT_AS, pages * ::getpagesize() + more_bytes);
-}
-
 // Returns 0 or a negative error number.
 int LoadFilter(scmp_filter_ctx filter) {
   int result = ::seccomp_attr_set(filter, SCMP_FLTATR_CTL_TSYNC, 1);
@@ -77,6 +67,8 @@ int LoadFilter(scmp_filter_ctx filter) {
   allow(SCMP_SYS(mprotect), {kNotExecutable});
   allow(SCMP_SYS(madvise), {{2, SCMP_CMP_EQ, MADV_DONTNEED, 0}});
   allow(SCMP_SYS(madvise), {{2, SCMP_CMP_EQ, MADV_FREE, 0}});
+  allow(SCMP_SYS(prlimit64),
+        {{0, SCMP_CMP_EQ, 0, 0}, {1, SCMP_CMP_EQ, RLIMIT_AS, 0}});
   // Allocators read the clock; the address sanitizer calls sigaltstack.
   for (const int call : {SCMP_SYS(munmap), SCMP_SYS(mremap), SCMP_SYS(brk),
                          SCMP_SYS(clock_gettime), SCMP_SYS(sigaltstack),
@@ -97,15 +89,47 @@ absl::Status FilterSystemCalls() {
 
 }  // namespace
 
-absl::Status ConfineProcess(uint64_t more_bytes) {
+absl::Status AddressSpaceLimit::Enforce() {
+  constexpr char kPath[] = "/proc/self/statm";
+  const int fd = ::open(kPath, O_RDONLY);
+  std::array<char, 32> text = {};
+  if (fd < 0 || ::read(fd, text.data(), text.size() - 1) < 0) {
+    return FailedStep(kPath, errno);
+  }
+  ::close(fd);
+  bytes_ += std::strtoull(text.data(), nullptr, 10) * ::getpagesize();
+  rlimit limit = {};
+  if (::getrlimit(RLIMIT_AS, &limit) != 0)
+    return FailedStep("getrlimit", errno);
+  hard_limit_ = std::min<uint64_t>(limit.rlim_cur, bytes_ + most_extra_bytes_);
+  limit = {std::min(bytes_, hard_limit_), hard_limit_};
+  if (::setrlimit(RLIMIT_AS, &limit) != 0)
+    return FailedStep("setrlimit", errno);
+  return absl::OkStatus();
+}
+
+void AddressSpaceLimit::Allow(uint64_t extra_bytes) {
+  constexpr uint64_t kStepBytes = 1 << 20;
+  if (hard_limit_ == 0 || extra_bytes < extra_bytes_ + kStepBytes) return;
+  extra_bytes_ = extra_bytes;
+  const rlimit limit = {std::min(bytes_ + extra_bytes, hard_limit_),
+                        hard_limit_};
+  ::setrlimit(RLIMIT_AS, &limit);
+}
+
+absl::Status ConfineProcess(AddressSpaceLimit* limit) {
   ::closefrom(STDERR_FILENO + 1);  // what libraries have opened
   VolunteerForOomKiller();
   absl::Status status;
-  if (kLimitsAddressSpace) status = LimitAddressSpace(more_bytes);
+  if (kLimitsAddressSpace) status = limit->Enforce();
   for (const int resource :
        {RLIMIT_CORE, RLIMIT_FSIZE, RLIMIT_NOFILE, RLIMIT_NPROC}) {
     status.Update(LowerLimit(resource, 0));
   }
+  // With CAP_SYS_RESOURCE it could raise its hard limit.
+  __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, 0};
+  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> none = {};
+  ::syscall(SYS_capset, &header, none.data());
   // RLIMIT_CORE does not apply if core dumps go to a program.
   ::prctl(PR_SET_DUMPABLE, 0);
   return status.ok() ? FilterSystemCalls() : status;

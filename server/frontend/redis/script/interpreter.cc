@@ -1,32 +1,26 @@
 #include "server/frontend/redis/script/interpreter.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cstdlib>
+#include <chrono>
 #include <lua.hpp>
-#include <new>
-#include <optional>
-#include <string>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
-#include "kv/base/coding.h"
-#include "server/frontend/redis/commands/sha1.h"
-#include "server/frontend/redis/script/channel.h"
-#include "server/frontend/redis/script/confinement.h"
-#include "server/frontend/redis/script/lua_state.h"
 #include "server/frontend/redis/script/lua_values.h"
-#include "server/frontend/redis/script/redis_library.h"
+#include "server/frontend/redis/script/shebang.h"
 #include "server/frontend/redis/script/standard_library.h"
 
 namespace kv739::redis {
 namespace {
 
 constexpr char kChunkName[] = "@user_script";
-constexpr size_t kMaxCompiledBytes = 8 << 20;
+constexpr char kLoadedScript[] = "kv739.script";  // in the registry
+constexpr size_t kMaxCacheBytes = 12 << 20;
 constexpr size_t kMaxCompiledScripts = 1000;
+// Between these sizes of bytecode, a script gets a state of its own.
+constexpr size_t kQuicklyLoadedBytes = 1 << 10;
+constexpr size_t kLargestLoadedBytes = 256 << 10;
+constexpr uint64_t kRunsBeforeOwnState = 4;
 
 // The message handler of a run. Its upvalue is the script's SHA-1.
 int DescribeLuaError(lua_State* lua) {
@@ -58,140 +52,131 @@ void DefineGlobal(lua_State* lua, const char* name) {
   lua_rawset(lua, LUA_GLOBALSINDEX);
 }
 
-bool DefineStrings(lua_State* lua, const char* name, kv::Reader* in) {
-  uint64_t count = 0;
-  if (!in->Varint(&count)) return false;
-  lua_createtable(lua, static_cast<int>(count), 0);
-  for (uint64_t i = 1; i <= count; ++i) {
-    absl::string_view text;
-    if (!in->Bytes(&text)) return false;
+void DefineStrings(lua_State* lua, const char* name,
+                   absl::Span<const std::string> strings) {
+  lua_createtable(lua, static_cast<int>(strings.size()), 0);
+  int position = 0;
+  for (const std::string& text : strings) {
     PushString(lua, text);
-    lua_rawseti(lua, -2, static_cast<int>(i));
+    lua_rawseti(lua, -2, ++position);
   }
   DefineGlobal(lua, name);
-  return true;
 }
 
-// A reply may repeat one string, and the server holds a copy of it.
+void PushBytecode(lua_State* lua, absl::string_view bytecode) {
+  if (luaL_loadbuffer(lua, bytecode.data(), bytecode.size(), kChunkName) != 0) {
+    lua_error(lua);  // panics
+  }
+}
+
+}  // namespace
+
 uint64_t ScriptReplyLimit(uint64_t memory_bytes) {
   return std::clamp<uint64_t>(memory_bytes, 8 << 20, kMaxReplyBytes);
 }
 
-class Interpreter {
- public:
-  Interpreter(ScriptChannel* server, uint64_t memory_bytes)
-      : library_{.server = server},
-        reply_limit_(ScriptReplyLimit(memory_bytes)),
-        state_(memory_bytes, [this](lua_State* lua) {
-          OpenStandardLibrary(lua, &random_);
-          PushRedisLibrary(lua, &library_);
-          DefineGlobal(lua, "redis");
-        }) {}
+LuaInterpreter::LuaInterpreter(uint64_t memory_bytes,
+                               std::function<void(absl::string_view)> log)
+    : memory_bytes_(memory_bytes),
+      library_{.log = std::move(log)},
+      plain_(memory_bytes, 0, [this](lua_State* lua) { OpenLibraries(lua); }) {}
 
-  // False if the server has gone.
-  bool AnswerRequest() {
-    ScriptChannel& server = *library_.server;
-    const std::optional<ScriptMessage> request = server.Receive(SIZE_MAX);
-    if (!request) return false;
-    const std::optional<std::string> reply =
-        request->kind == ScriptMessage::Kind::kRun ? Run(request->payload)
-                                                   : Load(request->payload);
-    if (reply && reply->size() > reply_limit_) ExitOutOfMemory();
-    if (!reply || !server.Send(ScriptMessage::Kind::kReply, *reply)) {
-      return false;
-    }
-    server.Trim();
-    state_.Reset();
-    return true;
-  }
+void LuaInterpreter::OpenLibraries(lua_State* lua) {
+  OpenStandardLibrary(lua, &random_);
+  PushRedisLibrary(lua, &library_);
+  DefineGlobal(lua, "redis");
+}
 
- private:
-  // Pushes the function, or returns the error.
-  std::string Load(absl::string_view source) {
-    lua_State* const lua = state_.get();
-    const auto known = compiled_.find(source);
-    const int result = known == compiled_.end()
-                           ? LoadLuaSource(lua, source, kChunkName)
-                           : luaL_loadbuffer(lua, known->second.data(),
-                                             known->second.size(), kChunkName);
-    if (result != 0) {
-      return absl::StrCat("ERR Error compiling script (new function): ",
-                          StringAt(lua, -1));
-    }
-    if (known == compiled_.end()) Remember(source);
-    return "";
-  }
+absl::Duration LuaInterpreter::MonotonicTime() const {
+  return absl::FromChrono(std::chrono::steady_clock::now().time_since_epoch());
+}
 
-  void Remember(absl::string_view source) {
-    std::string bytecode;
+std::string LuaInterpreter::CheckSyntax(absl::string_view code) {
+  std::string bytecode;
+  return Compile(code, &bytecode);
+}
+
+std::string LuaInterpreter::Compile(absl::string_view code,
+                                    std::string* bytecode) {
+  lua_State* const lua = plain_.get();
+  std::string error;
+  if (LoadLuaSource(lua, code, kChunkName) != 0) {
+    error = absl::StrCat("ERR Error compiling script (new function): ",
+                         StringAt(lua, -1));
+  } else {
     lua_dump(
-        state_.get(),
+        lua,
         [](lua_State*, const void* bytes, size_t size, void* out) {
           static_cast<std::string*>(out)->append(
               static_cast<const char*>(bytes), size);
           return 0;
         },
-        &bytecode);
-    if (compiled_bytes_ >= kMaxCompiledBytes ||
-        compiled_.size() >= kMaxCompiledScripts) {
-      compiled_.clear();
-      compiled_bytes_ = 0;
-    }
-    compiled_bytes_ += source.size() + bytecode.size();
-    compiled_.emplace(source, std::move(bytecode));
+        bytecode);
   }
+  plain_.Reset();
+  return error;
+}
 
-  std::optional<std::string> Run(absl::string_view request) {
-    lua_State* const lua = state_.get();
-    kv::Reader in(request);
-    bool resp3 = false;
-    absl::string_view sha;
-    absl::string_view source;
-    if (!in.Bool(&resp3) || !in.Fixed64(&random_) || !in.Bytes(&sha) ||
-        !in.Bytes(&source) || !DefineStrings(lua, "KEYS", &in) ||
-        !DefineStrings(lua, "ARGV", &in)) {
-      return std::nullopt;
-    }
-    PushString(lua, sha);
-    lua_pushcclosure(lua, DescribeLuaError, 1);
-    if (const std::string error = Load(source); !error.empty()) {
-      return EncodeError(error);
-    }
-    library_.protocol = Protocol::kResp2;
-    if (lua_pcall(lua, 0, 1, -2) != 0 && !lua_istable(lua, -1)) {
-      return EncodeError(absl::StrCat("ERR ", StringAt(lua, -1)));
-    }
-    Reply reply(resp3 ? Protocol::kResp3 : Protocol::kResp2);
+LuaState& LuaInterpreter::Load(Compiled& script) {
+  const size_t bytes = script.bytecode.size();
+  if (++script.runs == kRunsBeforeOwnState && bytes > kQuicklyLoadedBytes &&
+      bytes <= kLargestLoadedBytes) {
+    script.state =
+        std::make_unique<LuaState>(memory_bytes_, bytes, [&](lua_State* lua) {
+          OpenLibraries(lua);
+          PushBytecode(lua, script.bytecode);
+          lua_setfield(lua, LUA_REGISTRYINDEX, kLoadedScript);
+        });
+    cache_bytes_ += script.state->held_bytes();
+  }
+  if (script.state == nullptr) {
+    PushBytecode(plain_.get(), script.bytecode);
+    return plain_;
+  }
+  lua_getfield(script.state->get(), LUA_REGISTRYINDEX, kLoadedScript);
+  return *script.state;
+}
+
+absl::StatusOr<std::string> LuaInterpreter::Run(
+    const Script& script, absl::Span<const std::string> keys,
+    absl::Span<const std::string> arguments, Protocol protocol, uint64_t seed,
+    CallCommand call) {
+  if (!Has(script.sha)) {
+    const absl::StatusOr<ScriptSource> source = ParseShebang(script.body);
+    if (!source.ok()) return source.status();
+    Compiled compiled{.read_only = source->read_only};
+    const std::string error = Compile(source->code, &compiled.bytecode);
+    if (!error.empty()) return EncodeError(error);
+    cache_bytes_ += compiled.bytecode.size();
+    compiled_[script.sha] = std::move(compiled);
+  }
+  Compiled& compiled = compiled_[script.sha];
+  LuaState& state = Load(compiled);
+  lua_State* const lua = state.get();
+  DefineStrings(lua, "KEYS", keys);
+  DefineStrings(lua, "ARGV", arguments);
+  PushString(lua, script.sha);
+  lua_pushcclosure(lua, DescribeLuaError, 1);
+  lua_insert(lua, -2);
+  random_ = seed;
+  library_.call = &call;
+  library_.read_only = compiled.read_only;
+  library_.protocol = Protocol::kResp2;
+  Reply reply(protocol);
+  if (lua_pcall(lua, 0, 1, -2) != 0 && !lua_istable(lua, -1)) {
+    reply.Error(absl::StrCat("ERR ", StringAt(lua, -1)));
+  } else {
     AddLuaValue(lua, library_.protocol, &reply);
-    return reply.Take();
   }
-
-  RedisLibraryState library_;
-  const uint64_t reply_limit_;
-  uint64_t random_ = 0;
-  LuaState state_;
-  absl::flat_hash_map<std::string, std::string> compiled_;  // by source
-  size_t compiled_bytes_ = 0;
-};
-
-}  // namespace
-
-void ServeScripts(uint64_t memory_bytes) {
-  std::set_new_handler(ExitOutOfMemory);
-  std::atexit(ExitOutOfMemory);  // cjson calls exit() if malloc() fails
-  Sha1Hex("");                   // OpenSSL reads files on its first use
-  // Beside Lua's memory there are cjson's buffers, the reply while it grows,
-  // and the allocator's gaps.
-  const absl::Status confined =
-      ConfineProcess(2 * memory_bytes + 4 * ScriptReplyLimit(memory_bytes));
-  ScriptChannel server(STDIN_FILENO, STDOUT_FILENO);
-  if (!server.Send(ScriptMessage::Kind::kReady, confined.message()) ||
-      !confined.ok()) {
-    return;
+  std::string encoded = reply.Take();
+  if (encoded.size() > ScriptReplyLimit(memory_bytes_)) ExitOutOfMemory();
+  state.Reset();
+  std::string().swap(library_.reply);
+  if (cache_bytes_ > kMaxCacheBytes || compiled_.size() > kMaxCompiledScripts) {
+    compiled_.clear();
+    cache_bytes_ = 0;
   }
-  Interpreter interpreter(&server, memory_bytes);
-  while (interpreter.AnswerRequest()) {
-  }
+  return encoded;
 }
 
 }  // namespace kv739::redis

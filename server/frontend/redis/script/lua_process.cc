@@ -17,7 +17,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/script/interpreter.h"
+#include "server/frontend/redis/script/lua_main.h"
 
 namespace kv739::redis {
 namespace {

@@ -13,6 +13,8 @@ namespace kv739::redis {
 namespace {
 
 constexpr size_t kArenaBytes = 128 << 10;
+// The worst case is 6, for constants of one character.
+constexpr size_t kArenaBytesPerBytecode = 8;
 
 // Lua 5.1 collects when its heap has doubled, and not before it fails an
 // allocation. Near the limit it must collect sooner, and in one step.
@@ -31,9 +33,10 @@ void PaceCollector(lua_State* lua, uint64_t used, uint64_t limit) {
 
 void ExitOutOfMemory() { ::_exit(kExitOutOfMemory); }
 
-LuaState::LuaState(uint64_t memory_bytes,
+LuaState::LuaState(uint64_t memory_bytes, size_t bytecode_bytes,
                    absl::FunctionRef<void(lua_State*)> prepare)
-    : memory_bytes_(memory_bytes), arena_(kArenaBytes) {
+    : memory_bytes_(memory_bytes),
+      arena_(kArenaBytes + kArenaBytesPerBytecode * bytecode_bytes) {
   lua_ = lua_newstate(
       [](void* self, void* block, size_t old_size, size_t size) {
         return static_cast<LuaState*>(self)->Reallocate(block, old_size, size);
@@ -42,6 +45,7 @@ LuaState::LuaState(uint64_t memory_bytes,
   lua_atpanic(lua_, [](lua_State*) -> int { ::_exit(EXIT_FAILURE); });
   prepare(lua_);
   lua_settop(lua_, 0);
+  lua_gc(lua_, LUA_GCCOLLECT, 0);  // so that short runs need none
   initial_.assign(arena_.data(), arena_.data() + arena_used_);
 }
 

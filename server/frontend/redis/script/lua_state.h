@@ -20,13 +20,16 @@ namespace kv739::redis {
 
 class LuaState {
  public:
-  // `prepare` must leave no pointer to memory from malloc() in the state.
-  LuaState(uint64_t memory_bytes, absl::FunctionRef<void(lua_State*)> prepare);
+  // `prepare` must leave no pointer to memory from malloc() in the state. It
+  // may load that much bytecode.
+  LuaState(uint64_t memory_bytes, size_t bytecode_bytes,
+           absl::FunctionRef<void(lua_State*)> prepare);
   LuaState(const LuaState&) = delete;
   LuaState& operator=(const LuaState&) = delete;
   ~LuaState();
 
   lua_State* get() const { return lua_; }
+  size_t held_bytes() const { return arena_.size() + initial_.size(); }
   // Returns to the state after `prepare`.
   void Reset();
 

@@ -8,9 +8,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/base/coding.h"
-#include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/script/reply_reader.h"
 #include "server/frontend/redis/script/shebang.h"
 #include "server/log/logging.h"
 
@@ -18,32 +15,6 @@ namespace kv739::redis {
 namespace {
 
 constexpr absl::Duration kProcessStartTime = absl::Seconds(10);
-
-void AppendStrings(absl::Span<const std::string> strings, std::string* out) {
-  kv::AppendVarint(out, strings.size());
-  for (const std::string& text : strings) kv::AppendBytes(out, text);
-}
-
-// None if the payload of the kCall is malformed.
-std::optional<std::string> AnswerCall(absl::string_view payload,
-                                      ScriptRunner::CallCommand call) {
-  kv::Reader in(payload);
-  bool resp3 = false;
-  if (payload.size() > kMaxCallBytes || !in.Bool(&resp3)) return std::nullopt;
-  Arguments arguments;
-  do {
-    if (arguments.size() == kMaxCallArguments ||
-        !in.Bytes(&arguments.emplace_back())) {
-      return std::nullopt;
-    }
-  } while (!in.done());
-  return call(arguments, resp3 ? Protocol::kResp3 : Protocol::kResp2);
-}
-
-bool IsWriteCommand(absl::string_view name) {
-  const Command* const command = FindCommand(name);
-  return command != nullptr && command->Has(Command::kWrite);
-}
 
 // At debug level, since it may contain values and comes again with each rerun.
 void LogForScript(absl::string_view text) {
@@ -63,7 +34,7 @@ absl::Status ReportProcessFailure(absl::string_view what) {
 class ProcessRunner::TimeBudget {
  public:
   TimeBudget(absl::Duration time, const std::atomic<bool>* stopping)
-      : left_(time), stopping_(stopping) {}
+      : time_(time), left_(time), stopping_(stopping) {}
 
   bool operator()() const {
     // After a longer step the server was suspended, which is not the script's
@@ -74,9 +45,14 @@ class ProcessRunner::TimeBudget {
     return !spent() && !*stopping_;
   }
   void SkipWait() const { last_ = std::chrono::steady_clock::now(); }
+  void Restart() const {
+    SkipWait();
+    left_ = time_;
+  }
   bool spent() const { return left_ <= absl::ZeroDuration(); }
 
  private:
+  const absl::Duration time_;
   // absl::FunctionRef calls only const functions.
   mutable absl::Duration left_;
   mutable std::chrono::steady_clock::time_point last_ =
@@ -84,48 +60,31 @@ class ProcessRunner::TimeBudget {
   const std::atomic<bool>* const stopping_;
 };
 
-absl::StatusOr<std::string> ProcessRunner::Run(
-    const Script& script, absl::Span<const std::string> keys,
-    absl::Span<const std::string> arguments, Protocol protocol, uint64_t seed,
-    CallCommand call) {
-  const absl::StatusOr<ScriptSource> source = ParseShebang(script.body);
-  if (!source.ok()) return source.status();
-  std::string request(1, static_cast<char>(protocol == Protocol::kResp3));
-  kv::AppendFixed64(&request, seed);
-  kv::AppendBytes(&request, script.sha);
-  kv::AppendBytes(&request, source->code);
-  AppendStrings(keys, &request);
-  AppendStrings(arguments, &request);
-  absl::StatusOr<std::string> reply = Exchange(
-      ScriptMessage::Kind::kRun, request,
-      [&](const Arguments& command, Protocol reply_protocol) {
-        if (source->read_only && IsWriteCommand(command[0])) {
-          return EncodeError(
-              "ERR Write commands are not allowed from read-only scripts.");
-        }
-        return call(command, reply_protocol);
-      });
-  if (reply.ok() && !IsOneReply(*reply, protocol)) return Abandon(false);
-  return reply;
+absl::Status ProcessRunner::Evaluate(absl::string_view request,
+                                     Handler handler) {
+  return Exchange(ScriptMessage::Kind::kEvaluate, request, handler);
 }
 
 bool ProcessRunner::Await(const server::Notification& done) {
-  if (budget_ != nullptr) (*budget_)();
   while (!done.WaitForNotificationWithTimeout(absl::Milliseconds(50))) {
     if (*stopping_) return false;
   }
-  if (budget_ != nullptr) budget_->SkipWait();
   return true;
 }
 
 absl::Status ProcessRunner::Compile(const Script& script) {
   const absl::StatusOr<ScriptSource> source = ParseShebang(script.body);
   if (!source.ok()) return source.status();
-  const absl::StatusOr<std::string> error =
-      Exchange(ScriptMessage::Kind::kCompile, source->code,
-               [](const Arguments&, Protocol) { return std::string(); });
-  if (!error.ok() || error->empty()) return error.status();
-  return absl::InvalidArgumentError(*error);
+  std::string error;
+  absl::Status status = Exchange(
+      ScriptMessage::Kind::kCompile, source->code,
+      [&error](ScriptMessage::Kind kind,
+               absl::string_view payload) -> std::optional<std::string> {
+        if (kind != ScriptMessage::Kind::kDone) return std::nullopt;
+        return error = std::string(payload);
+      });
+  if (!status.ok() || error.empty()) return status;
+  return absl::InvalidArgumentError(error);
 }
 
 absl::Status ProcessRunner::StartProcess() {
@@ -143,7 +102,7 @@ absl::Status ProcessRunner::StartProcess() {
   process_ = *std::move(started);
   const TimeBudget budget(kProcessStartTime, stopping_);
   const std::optional<ScriptMessage> ready =
-      process_->channel().Receive(kMaxCallBytes, budget);
+      process_->channel().Receive(kMaxReplyBytes, budget);
   if (budget.spent()) {
     process_.reset();
     return ReportProcessFailure(
@@ -162,9 +121,9 @@ absl::Status ProcessRunner::StartProcess() {
       "); run the server where it may install seccomp filters"));
 }
 
-absl::StatusOr<std::string> ProcessRunner::Exchange(ScriptMessage::Kind kind,
-                                                    absl::string_view request,
-                                                    CallCommand call) {
+absl::Status ProcessRunner::Exchange(ScriptMessage::Kind kind,
+                                     absl::string_view request,
+                                     Handler handler) {
   const bool is_new = process_ == nullptr;
   if (is_new) {
     if (absl::Status s = StartProcess(); !s.ok()) return s;
@@ -172,33 +131,35 @@ absl::StatusOr<std::string> ProcessRunner::Exchange(ScriptMessage::Kind kind,
   affinity_.Bind(process_->pid());
   const TimeBudget budget(limits_.time, stopping_);
   if (process_->channel().Send(kind, request, budget)) {
-    budget_ = &budget;
-    absl::StatusOr<std::string> reply = AwaitReply(budget, call);
-    budget_ = nullptr;
-    return reply;
+    return AwaitDone(budget, handler);
   }
   if (is_new || budget.spent() || *stopping_) return Abandon(budget.spent());
   process_.reset();  // it has ended while it was idle
-  return Exchange(kind, request, call);
+  return Exchange(kind, request, handler);
 }
 
-absl::StatusOr<std::string> ProcessRunner::AwaitReply(const TimeBudget& budget,
-                                                      CallCommand call) {
+absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget,
+                                      Handler handler) {
   using Kind = ScriptMessage::Kind;
   ScriptChannel& channel = process_->channel();
   while (const auto message = channel.Receive(kMaxReplyBytes, budget)) {
-    if (message->kind == Kind::kReply) {
-      std::string reply(message->payload);
-      channel.Trim();
-      return reply;
-    }
-    if (message->kind == Kind::kLog) {
+    const Kind kind = message->kind;
+    if (kind == Kind::kLog) {
       LogForScript(message->payload);
       continue;
     }
-    if (message->kind != Kind::kCall) break;
-    const std::optional<std::string> reply = AnswerCall(message->payload, call);
-    if (!reply || !channel.Send(Kind::kCallReply, *reply, budget)) break;
+    budget();
+    const std::optional<std::string> answer = handler(kind, message->payload);
+    if (kind == Kind::kKeys || kind == Kind::kListKeys) budget.SkipWait();
+    if (!answer ||
+        (NeedsAnswer(kind) && !channel.Send(Kind::kAnswer, *answer, budget))) {
+      break;
+    }
+    if (kind == Kind::kDone) {
+      channel.Trim();
+      return absl::OkStatus();
+    }
+    if (kind == Kind::kJobReply || kind == Kind::kNextScript) budget.Restart();
   }
   return Abandon(budget.spent());
 }

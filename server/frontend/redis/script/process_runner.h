@@ -1,6 +1,5 @@
-// The server's side of a script: it sends the script to a Lua process, answers
-// its calls and enforces the time limit. It trusts nothing that the process
-// sends, and replaces the process after any failure.
+// Exchanges messages with a Lua process, and enforces the time limit of each
+// script. It replaces the process after any failure.
 //
 // Threads: one, which must outlive it.
 #ifndef KV739_SERVER_FRONTEND_REDIS_SCRIPT_PROCESS_RUNNER_H_
@@ -23,11 +22,7 @@ class ProcessRunner final : public ScriptRunner {
   ProcessRunner(const ScriptLimits& limits, const std::atomic<bool>* stopping)
       : limits_(limits), stopping_(stopping) {}
 
-  absl::StatusOr<std::string> Run(const Script& script,
-                                  absl::Span<const std::string> keys,
-                                  absl::Span<const std::string> arguments,
-                                  Protocol protocol, uint64_t seed,
-                                  CallCommand call) override;
+  absl::Status Evaluate(absl::string_view request, Handler handler) override;
   bool Await(const server::Notification& done) override;
   absl::Status Compile(const Script& script) override;
   // After the last script of a batch.
@@ -37,12 +32,9 @@ class ProcessRunner final : public ScriptRunner {
   class TimeBudget;
 
   absl::Status StartProcess();
-  // Sends a request, and returns the payload of the kReply.
-  absl::StatusOr<std::string> Exchange(ScriptMessage::Kind kind,
-                                       absl::string_view request,
-                                       CallCommand call);
-  absl::StatusOr<std::string> AwaitReply(const TimeBudget& budget,
-                                         CallCommand call);
+  absl::Status Exchange(ScriptMessage::Kind kind, absl::string_view request,
+                        Handler handler);
+  absl::Status AwaitDone(const TimeBudget& budget, Handler handler);
   // Stops the process, and returns the error for the client.
   absl::Status Abandon(bool out_of_time);
 
@@ -50,7 +42,6 @@ class ProcessRunner final : public ScriptRunner {
   const std::atomic<bool>* const stopping_;
   std::unique_ptr<LuaProcess> process_;
   CoreAffinity affinity_;
-  const TimeBudget* budget_ = nullptr;  // of the running script
 };
 
 }  // namespace kv739::redis

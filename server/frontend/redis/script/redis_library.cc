@@ -1,19 +1,15 @@
 #include "server/frontend/redis/script/redis_library.h"
 
-#include <unistd.h>
-
 #include <array>
 #include <cstdint>
-#include <cstdlib>
 #include <lua.hpp>
-#include <optional>
 #include <string>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "kv/base/coding.h"
+#include "server/frontend/redis/commands/command.h"
 #include "server/frontend/redis/commands/sha1.h"
 #include "server/frontend/redis/commands/version.h"
 #include "server/frontend/redis/script/lua_values.h"
@@ -42,40 +38,46 @@ int RaiseError(lua_State* lua, absl::string_view text) {
   return lua_error(lua);
 }
 
-// Returns why the arguments are not a command, or null.
-const char* SendCall(lua_State* lua, const RedisLibraryState& state) {
+// Sets the state's reply, or returns why the arguments are not a command.
+const char* CallCommand(lua_State* lua, RedisLibraryState& state) {
+  constexpr size_t kMaxCallBytes = 16 << 20;
   const int count = lua_gettop(lua);
   if (count == 0) {
     return "Please specify at least one argument for this redis lib call";
   }
-  std::string call(1, static_cast<char>(state.protocol == Protocol::kResp3));
+  Arguments arguments;
+  arguments.reserve(count);
+  size_t bytes = 0;
   for (int i = 1; i <= count; ++i) {
     if (lua_type(lua, i) == LUA_TNUMBER) {
       // Lua's own format has only 14 digits.
-      kv::AppendBytes(&call, FormatLuaNumber(lua_tonumber(lua, i)));
+      arguments.push_back(FormatLuaNumber(lua_tonumber(lua, i)));
     } else if (lua_type(lua, i) == LUA_TSTRING) {
-      kv::AppendBytes(&call, StringAt(lua, i));
+      arguments.emplace_back(StringAt(lua, i));
     } else {
       return "Lua redis lib command arguments must be strings or integers";
     }
-    if (call.size() > kMaxCallBytes ||
-        static_cast<size_t>(i) > kMaxCallArguments) {
+    bytes += arguments.back().size();
+    if (bytes > kMaxCallBytes) {
       return "a command in a script is limited to 8000 arguments and 16 MiB";
     }
   }
-  if (!state.server->Send(ScriptMessage::Kind::kCall, call)) {
-    ::_exit(EXIT_FAILURE);
+  const Command* const command =
+      state.read_only ? FindCommand(arguments[0]) : nullptr;
+  if (command != nullptr && command->Has(Command::kWrite)) {
+    return "Write commands are not allowed from read-only scripts.";
   }
+  state.reply = (*state.call)(std::move(arguments), state.protocol);
   return nullptr;
 }
 
 int RedisProtectedCall(lua_State* lua) {
-  const RedisLibraryState& state = LibraryStateOf(lua);
-  if (const char* error = SendCall(lua, state)) return ReturnError(lua, error);
-  std::optional<ScriptMessage> reply = state.server->Receive(SIZE_MAX);
-  if (!reply) ::_exit(EXIT_FAILURE);
+  RedisLibraryState& state = LibraryStateOf(lua);
+  if (const char* error = CallCommand(lua, state))
+    return ReturnError(lua, error);
   lua_settop(lua, 0);
-  PushReply(lua, &reply->payload);
+  absl::string_view reply = state.reply;
+  PushReply(lua, &reply);
   return 1;
 }
 
@@ -130,7 +132,7 @@ int RedisLog(lua_State* lua) {
     absl::StrAppend(&text, i == 2 ? "" : " ",
                     StringAt(lua, i).substr(0, kMaxLogBytes));
   }
-  LibraryStateOf(lua).server->Send(ScriptMessage::Kind::kLog, text);
+  LibraryStateOf(lua).log(text);
   return 0;
 }
 

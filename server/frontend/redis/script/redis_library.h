@@ -2,16 +2,23 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_SCRIPT_REDIS_LIBRARY_H_
 #define KV739_SERVER_FRONTEND_REDIS_SCRIPT_REDIS_LIBRARY_H_
 
+#include <functional>
+#include <string>
+
+#include "server/frontend/redis/engine/script.h"
 #include "server/frontend/redis/protocol/reply.h"
-#include "server/frontend/redis/script/channel.h"
 
 struct lua_State;
 
 namespace kv739::redis {
 
 struct RedisLibraryState {
-  ScriptChannel* server = nullptr;
+  std::function<void(absl::string_view)> log;
+  // Of the running script.
+  const ScriptInterpreter::CallCommand* call = nullptr;
+  bool read_only = false;
   Protocol protocol = Protocol::kResp2;  // as redis.setresp() has set it
+  std::string reply;                     // to the last call
 };
 
 // Pushes the table.

@@ -20,10 +20,10 @@ bool SkipReply(absl::string_view* bytes, Protocol protocol, int depth) {
     return false;
   }
   if (!IsOneOf("*~%", element.type)) return true;
-  if (depth == kMaxReplyDepth) return false;
+  if (depth == 0) return false;
   for (int64_t i = 0; i < element.number; ++i) {
-    if (!SkipReply(bytes, protocol, depth + 1)) return false;
-    if (element.type == '%' && !SkipReply(bytes, protocol, depth + 1)) {
+    if (!SkipReply(bytes, protocol, depth - 1)) return false;
+    if (element.type == '%' && !SkipReply(bytes, protocol, depth - 1)) {
       return false;
     }
   }
@@ -57,8 +57,8 @@ bool ReadReplyElement(absl::string_view* bytes, ReplyElement* element) {
   return absl::ConsumePrefix(bytes, "\r\n");
 }
 
-bool IsOneReply(absl::string_view bytes, Protocol protocol) {
-  return SkipReply(&bytes, protocol, 0) && bytes.empty();
+bool IsOneReply(absl::string_view bytes, Protocol protocol, int max_depth) {
+  return SkipReply(&bytes, protocol, max_depth) && bytes.empty();
 }
 
 }  // namespace kv739::redis

@@ -23,7 +23,8 @@ struct ReplyElement {
 bool ReadReplyElement(absl::string_view* bytes, ReplyElement* element);
 
 // Whether `bytes` is exactly one complete reply in that protocol.
-bool IsOneReply(absl::string_view bytes, Protocol protocol);
+bool IsOneReply(absl::string_view bytes, Protocol protocol,
+                int max_depth = kMaxReplyDepth);
 
 }  // namespace kv739::redis
 

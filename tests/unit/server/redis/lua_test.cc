@@ -11,6 +11,7 @@
 
 #include <atomic>
 #include <fstream>
+#include <functional>
 #include <future>
 #include <iterator>
 #include <memory>
@@ -21,7 +22,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "server/frontend/redis/commands/command.h"
+#include "server/frontend/redis/commands/sha1.h"
+#include "server/frontend/redis/engine/script_batch.h"
 #include "server/frontend/redis/script/confinement.h"
+#include "server/frontend/redis/script/interpreter.h"
 #include "server/frontend/redis/script/process_runner.h"
 #include "server/frontend/redis/script/reply_reader.h"
 #include "server/frontend/redis/script/script_pool.h"
@@ -29,6 +34,7 @@
 namespace kv739::redis {
 namespace {
 
+using ::testing::AllOf;
 using ::testing::EndsWith;
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
@@ -50,16 +56,48 @@ std::string AnswerTestCall(const Arguments& arguments, Protocol protocol) {
   return reply.Take();
 }
 
-// The reply, or "stopped: " and the failure.
-std::string RunLua(ScriptRunner& runner, const std::string& body,
+const std::vector<std::string>& TestKeys() {
+  static const auto* const keys = new std::vector<std::string>{"k1", "k2"};
+  return *keys;
+}
+
+// In this process, with made-up commands.
+std::string RunLua(LuaInterpreter& lua, const std::string& body,
                    Protocol protocol = Protocol::kResp2,
-                   ScriptRunner::CallCommand call = AnswerTestCall,
+                   ScriptInterpreter::CallCommand call = AnswerTestCall,
                    uint64_t seed = 1) {
-  const absl::StatusOr<std::string> reply =
-      runner.Run({"SHA", body}, {"k1", "k2"}, {std::string("a\0b", 3)},
-                 protocol, seed, call);
-  return reply.ok() ? *reply
-                    : absl::StrCat("stopped: ", reply.status().message());
+  return lua
+      .Run({Sha1Hex(body), body}, TestKeys(), {std::string("a\0b", 3)},
+           protocol, seed, call)
+      .value();
+}
+
+// In the runner's process, where no key exists. The reply, or "stopped: " and
+// the failure.
+std::string RunInProcess(
+    ScriptRunner& runner, const std::string& body,
+    const std::function<void()>& on_read = [] {}) {
+  Call call = FindCommand("eval")->CallWith({"eval", body, "0"}, 0, 1);
+  call.script = std::make_shared<Script>(Script{Sha1Hex(body), body});
+  const Job job{
+      .calls = {call},
+      .identity = std::make_shared<Identity>(Identity{{.free = true}})};
+  const EngineOptions options;
+  KeyStates fetched;
+  Workspace keys(&fetched, /*may_defer=*/false, &options);
+  Pass pass{
+      .options = &options, .keys = &keys, .max_reply_bytes = kMaxReplyBytes};
+  const Evaluation evaluation =
+      EvaluateScripts({&job, 1}, &pass, fetched, runner, /*services=*/nullptr,
+                      [&](const std::vector<std::string>& missing) {
+                        on_read();
+                        for (const std::string& key : missing)
+                          fetched[key] = {};
+                        return true;
+                      });
+  return evaluation.abort
+             ? absl::StrCat("stopped: ", evaluation.abort->substr(1))
+             : evaluation.replies.at(0);
 }
 
 std::string ReadProcFile(const std::string& path) {
@@ -76,7 +114,10 @@ class LuaTest : public ::testing::Test {
   }
   std::string Eval(const std::string& body,
                    Protocol protocol = Protocol::kResp2) {
-    return RunLua(*runner_, body, protocol);
+    return RunLua(lua_, body, protocol);
+  }
+  std::string InProcess(const std::string& body) {
+    return RunInProcess(*runner_, body);
   }
   void ExpectReplies(const Cases& cases, Protocol protocol = Protocol::kResp2) {
     for (const auto& [body, reply] : cases) {
@@ -85,9 +126,8 @@ class LuaTest : public ::testing::Test {
   }
   void ExpectErrors(const Cases& cases) {
     for (const auto& [body, error] : cases) {
-      EXPECT_EQ(
-          Eval(body),
-          absl::StrCat("-", error, " script: SHA, on @user_script:1.\r\n"))
+      EXPECT_EQ(Eval(body), absl::StrCat("-", error, " script: ", Sha1Hex(body),
+                                         ", on @user_script:1.\r\n"))
           << body;
     }
   }
@@ -95,6 +135,7 @@ class LuaTest : public ::testing::Test {
     return std::atoi(ReadProcFile("thread-self/children").c_str());
   }
 
+  LuaInterpreter lua_{kPatientLimits.memory_bytes, [](absl::string_view) {}};
   std::atomic<bool> stopping_ = false;
   std::unique_ptr<ProcessRunner> runner_ =
       std::make_unique<ProcessRunner>(kPatientLimits, &stopping_);
@@ -155,7 +196,7 @@ TEST_F(LuaTest, ConvertsCallsAndTheirReplies) {
        {"+OK\r\n", "*2\r\n:1\r\n*1\r\n-a b\r\n", "%1\r\n$1\r\na\r\n,1.5\r\n",
         "~1\r\n(12\r\n", "#f\r\n", "=6\r\ntxt:hi\r\n"}) {
     EXPECT_EQ(
-        RunLua(*runner_, "redis.setresp(3) return redis.call('x')",
+        RunLua(lua_, "redis.setresp(3) return redis.call('x')",
                Protocol::kResp3,
                [&](const Arguments&, Protocol) { return std::string(reply); }),
         reply);
@@ -205,17 +246,18 @@ TEST_F(LuaTest, HasTheLibrariesOfRedis) {
   const std::string random = "return math.random() .. math.random()";
   EXPECT_EQ(Eval(random), Eval(random));
   EXPECT_NE(Eval(random),
-            RunLua(*runner_, random, Protocol::kResp2, AnswerTestCall, 2));
+            RunLua(lua_, random, Protocol::kResp2, AnswerTestCall, 2));
 }
 
 TEST_F(LuaTest, ObeysTheShebangLine) {
   ExpectReplies({
       {"#!lua flags=allow-oom,no-writes\nreturn redis.call('echo', 1)",
        "$1\r\n1"},
-      {"#!lua flags=no-writes\nredis.call('SET', 'a', 'b')",
-       "-ERR Write commands are not allowed from read-only scripts. script: "
-       "SHA, on @user_script:2."},
   });
+  EXPECT_THAT(
+      Eval("#!lua flags=no-writes\nredis.call('SET', 'a', 'b')"),
+      AllOf(StartsWith("-ERR Write commands are not allowed from read-only"),
+            EndsWith(", on @user_script:2.\r\n")));
   for (const auto& [body, error] :
        Cases{{"#!lua", "ERR Invalid script shebang"},
              {"#!js\n", "ERR Unexpected engine in script shebang: #!js"},
@@ -255,6 +297,29 @@ TEST_F(LuaTest, EachRunHasAFreshState) {
   }
 }
 
+TEST_F(LuaTest, ALargeScriptThatStaysLoadedHasAFreshStateToo) {
+  std::string body = "local t = {";
+  for (int n = 0; n < 3000; ++n) absl::StrAppend(&body, "'", n, "', ");
+  body +=
+      "} local left = rawget(_G, 'left') rawset(_G, 'left', t) "
+      "local upper = ('a'):upper() string.upper = nil collectgarbage() "
+      "return {left == nil, upper, t[3000]}";
+  for (int run = 0; run < 10; ++run) {
+    ExpectReplies({{body, "*3\r\n:1\r\n$1\r\nA\r\n$4\r\n2999"}});
+  }
+}
+
+TEST_F(LuaTest, OnlyNewKeysCrossTheSocket) {
+  int reads = 0;
+  EXPECT_EQ(
+      RunInProcess(*runner_,
+                   "for n = 1, 100 do redis.call('rpush', 'a', n) end "
+                   "return redis.call('llen', 'a') + redis.call('llen', 'b')",
+                   [&reads] { ++reads; }),
+      ":100\r\n");
+  EXPECT_EQ(reads, 2);
+}
+
 TEST_F(LuaTest, StopsEndlessScripts) {
   SetLimits({.time = absl::Milliseconds(50)});
   for (const char* body :
@@ -264,8 +329,9 @@ TEST_F(LuaTest, StopsEndlessScripts) {
         "while true do redis.call('get', 'k') end",
         "while true do redis.log(0, 'x') end",
         "string.find(('a'):rep(1e4), ('.-'):rep(10) .. 'b')"}) {
-    EXPECT_THAT(Eval(body), StartsWith("stopped: ERR the script exceeded the "
-                                       "time limit of 50 ms"))
+    EXPECT_THAT(InProcess(body),
+                StartsWith("stopped: ERR the script exceeded the "
+                           "time limit of 50 ms"))
         << body;
     EXPECT_EQ(Child(), 0);
   }
@@ -276,46 +342,45 @@ TEST_F(LuaTest, StopsGreedyScriptsAndContinues) {
                            "pcall(string.rep, 'x', 1e9) return 'caught'",
                            "local s, t = ('x'):rep(1e6), {} "
                            "for i = 1, 9 do t[i] = s end return t"}) {
-    EXPECT_THAT(Eval(body),
+    EXPECT_THAT(InProcess(body),
                 StartsWith("stopped: ERR the script exceeded the memory limit"))
         << body;
-    EXPECT_EQ(Eval("for i = 1, 2e4 do local s = ('x'):rep(999) .. i end"),
+    EXPECT_EQ(InProcess("for i = 1, 2e4 do local s = ('x'):rep(999) .. i end"),
               "$-1\r\n");
   }
 }
 
 TEST_F(LuaTest, BoundsRepliesAndCalls) {
   SetLimits({.time = kPatientLimits.time});
-  EXPECT_THAT(Eval("local t = {('x'):rep(1e6)} "
-                   "for i = 1, 60 do t = {t, {map={t, t}}} end return t"),
-              StartsWith("-ERR the reply exceeds the limit"));
-  EXPECT_THAT(Eval("local t = {} t[1] = t return t"),
+  EXPECT_THAT(InProcess("local t = {('x'):rep(1e6)} "
+                        "for i = 1, 60 do t = {t, {map={t, t}}} end return t"),
+              HasSubstr("ERR the reply exceeds the limit"));
+  EXPECT_THAT(InProcess("local t = {} t[1] = t return t"),
               EndsWith("*1\r\n-ERR reached lua stack limit\r\n"));
-  EXPECT_THAT(Eval("local s, t = ('x'):rep(1e6), {} "
-                   "for i = 1, 20 do t[i] = s end redis.call(unpack(t))"),
+  EXPECT_THAT(InProcess("local s, t = ('x'):rep(1e6), {} "
+                        "for i = 1, 20 do t[i] = s end redis.call(unpack(t))"),
               StartsWith("-ERR a command in a script is limited"));
 }
 
 TEST_F(LuaTest, ReplacesAKilledProcess) {
-  EXPECT_THAT(RunLua(*runner_, "redis.call('x')", Protocol::kResp2,
-                     [](const Arguments&, Protocol) {
-                       const pid_t child = Child();
-                       if (child > 0) ::kill(child, SIGKILL);
-                       return std::string("+OK\r\n");
-                     }),
+  EXPECT_THAT(RunInProcess(*runner_, "redis.call('get', 'x')",
+                           [] {
+                             const pid_t child = Child();
+                             if (child > 0) ::kill(child, SIGKILL);
+                           }),
               StartsWith("stopped: ERR the process that runs scripts failed"));
-  EXPECT_EQ(Eval("return 1"), ":1\r\n");
+  EXPECT_EQ(InProcess("return 1"), ":1\r\n");
 
   const pid_t idle = Child();
   ASSERT_GT(idle, 0);
   ASSERT_EQ(::kill(idle, SIGKILL), 0);
   siginfo_t ended;
   ASSERT_EQ(::waitid(P_PID, idle, &ended, WEXITED | WNOWAIT), 0);
-  EXPECT_EQ(Eval("return 2"), ":2\r\n");
+  EXPECT_EQ(InProcess("return 2"), ":2\r\n");
 }
 
 TEST_F(LuaTest, TheProcessIsConfined) {
-  ASSERT_EQ(Eval("return 1"), ":1\r\n");
+  ASSERT_EQ(InProcess("return 1"), ":1\r\n");
   const std::string status = ReadProcFile(absl::StrCat(Child(), "/status"));
   EXPECT_THAT(status, HasSubstr("Name:\tkv739-lua\n"));
   EXPECT_THAT(status, HasSubstr("Seccomp:\t2\n"));
@@ -327,8 +392,9 @@ TEST(LuaConfinement, DeniesFilesSocketsAndNewCode) {
   if (child == 0) {
     const pid_t self = ::getpid();
     const auto denied = [](int result) { return result < 0 && errno == EPERM; };
+    AddressSpaceLimit limit(1 << 20, 1 << 20);
     const bool confined =
-        ConfineProcess(1 << 20).ok() && denied(::open("/dev/null", O_RDONLY)) &&
+        ConfineProcess(&limit).ok() && denied(::open("/dev/null", O_RDONLY)) &&
         denied(::socket(AF_UNIX, SOCK_STREAM, 0)) && denied(::kill(self, 0)) &&
         ::mmap(nullptr, 1, PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) ==
             MAP_FAILED;
@@ -348,7 +414,7 @@ TEST(LuaConfinement, NoScriptRunsWithoutIt) {
     ::seccomp_release(filter);
     const std::atomic<bool> stopping = false;
     ProcessRunner runner(kPatientLimits, &stopping);
-    EXPECT_THAT(RunLua(runner, "return 1"),
+    EXPECT_THAT(RunInProcess(runner, "return 1"),
                 StartsWith("stopped: ERR scripts are disabled because their "
                            "process cannot be confined (seccomp: "));
   }).join();
@@ -360,15 +426,12 @@ TEST(LuaPool, AnEndlessScriptDelaysNeitherOthersNorTheStop) {
   std::string endless;
   std::unique_ptr<ScriptPool> pool = MakeScriptPool({.time = absl::Hours(1)});
   pool->Post([&](ScriptRunner& runner) {
-    endless = RunLua(runner, "redis.call('x') while true do end",
-                     Protocol::kResp2, [&](const Arguments&, Protocol) {
-                       started.set_value();
-                       return std::string("+OK\r\n");
-                     });
+    endless = RunInProcess(runner, "redis.call('get', 'x') while true do end",
+                           [&] { started.set_value(); });
   });
   started.get_future().wait();
   pool->Post([&](ScriptRunner& runner) {
-    other.set_value(RunLua(runner, "return 1"));
+    other.set_value(RunInProcess(runner, "return 1"));
   });
   EXPECT_EQ(other.get_future().get(), ":1\r\n");
   pool.reset();
@@ -392,9 +455,9 @@ TEST(LuaReply, MustBeExactlyOneElement) {
 }
 
 TEST_F(LuaTest, GarbageDoesNotCountAgainstTheMemoryLimit) {
-  EXPECT_EQ(Eval("local kept, kb = {}, ('x'):rep(1000) "
-                 "for i = 1, 5500 do kept[i] = kb .. i end "
-                 "for i = 1, 30000 do local s = i .. kb end return #kept"),
+  EXPECT_EQ(InProcess("local kept, kb = {}, ('x'):rep(1000) "
+                      "for i = 1, 5500 do kept[i] = kb .. i end "
+                      "for i = 1, 30000 do local s = i .. kb end return #kept"),
             ":5500\r\n");
 }
 

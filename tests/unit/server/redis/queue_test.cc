@@ -4,8 +4,10 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "server/frontend/redis/engine/script_messages.h"
 #include "tests/unit/server/redis/session_fixture.h"
 
 namespace kv739::redis {
@@ -70,6 +72,26 @@ TEST_F(QueueTest, AScriptThatWritesNothingIgnoresADeposedLeader) {
   };
   EXPECT_EQ(Run(*client_, "EVAL GET_k 1 k"), "$3 new");
   EXPECT_FALSE(deposed);
+}
+
+TEST_F(QueueTest, AForgedResultOfALuaProcessIsRejected) {
+  const auto forge = [this](const kv::Step& step) {
+    first_.pool.tamper = [step](ScriptMessageKind kind, std::string* payload) {
+      if (kind != ScriptMessageKind::kDone) return;
+      *payload = kv::EncodeFields(ScriptResult());
+      kv::AppendTransaction({.branches = {std::vector{step}}}, payload);
+    };
+  };
+  forge({kv::Action::kPut, "k", "written by a read-only script"});
+  EXPECT_EQ(Run(*client_, "EVAL_RO GET_k 1 k"), "-ERR the process failed");
+  forge(
+      {kv::Action::kPut, kv::PageKey(kv::kMessagesOwner, kv::kPresenceId, 1)});
+  EXPECT_EQ(Run(*client_, "EVAL GET_k 1 k"), "-ERR the process failed");
+  EXPECT_EQ(Other("EXISTS k"), ":0");
+  first_.pool.tamper = [](ScriptMessageKind kind, std::string* payload) {
+    if (kind == ScriptMessageKind::kJobReply) *payload += "+another reply\r\n";
+  };
+  EXPECT_EQ(Run(*client_, "EVAL GET_k 1 k"), "-ERR the process failed");
 }
 
 TEST_F(QueueTest, BlockedClientsAreServedInOrderOfArrival) {

@@ -7,6 +7,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "absl/strings/str_split.h"
 #include "server/frontend/redis/commands/scan_positions.h"
 #include "server/frontend/redis/engine/executor.h"
+#include "server/frontend/redis/engine/script_pass.h"
 #include "server/frontend/redis/messages/broker.h"
 #include "server/frontend/redis/queues/hand_overs.h"
 #include "server/frontend/redis/session.h"
@@ -25,13 +27,33 @@ namespace kv739::redis {
 
 using Replies = std::vector<std::string>;
 
-class FakeScripts : public ScriptPool, public ScriptRunner {
+class FakeScripts : public ScriptPool,
+                    public ScriptRunner,
+                    public ScriptInterpreter {
  public:
   explicit FakeScripts(FakeBackend* backend) : backend_(backend) {}
 
   void Post(absl::AnyInvocable<void(ScriptRunner&)> task) override {
     backend_->Post([this, task = std::move(task)]() mutable { task(*this); });
   }
+  absl::Status Evaluate(absl::string_view request, Handler handler) override {
+    std::string answer;
+    bool failed = false;
+    EXPECT_TRUE(ScriptPass::Serve(
+        request, this,
+        [&](ScriptMessageKind kind,
+            absl::string_view payload) -> absl::string_view {
+          std::string sent(payload);
+          if (tamper) tamper(kind, &sent);
+          const auto given = failed ? std::nullopt : handler(kind, sent);
+          failed = !given;
+          return answer = given.value_or("");
+        }));
+    return failed ? absl::AbortedError("ERR the process failed")
+                  : absl::OkStatus();
+  }
+  bool Has(const std::string& /*sha*/) const override { return false; }
+  absl::Duration MonotonicTime() const override { return backend_->time; }
   absl::StatusOr<std::string> Run(const Script& script,
                                   absl::Span<const std::string> /*keys*/,
                                   absl::Span<const std::string> /*arguments*/,
@@ -52,6 +74,9 @@ class FakeScripts : public ScriptPool, public ScriptRunner {
     return script.body == "malformed" ? absl::AbortedError("ERR malformed")
                                       : absl::OkStatus();
   }
+
+  // Changes what the process sends.
+  std::function<void(ScriptMessageKind, std::string*)> tamper;
 
  private:
   FakeBackend* const backend_;
@@ -105,7 +130,7 @@ class TestConnection : public Session::Output {
 struct TestServer {
   explicit TestServer(FakeBackend* backend, const EngineOptions& options = {})
       : pool(backend),
-        executor(backend, &pool, options),
+        executor(backend, &pool, options, &services),
         scripts(backend, &pool, {}),
         blocked(backend),
         hand_overs(backend, &executor),

@@ -179,7 +179,7 @@ class SlotFixture : public ::testing::Test {
   }
 
   SlotBackend backend_;
-  Executor executor_{&backend_, /*pool=*/nullptr, {}};
+  Executor executor_{&backend_, /*pool=*/nullptr, {}, &services_};
   BlockedClients blocked_{&backend_};
   Broker broker_{&backend_, {}};
   ScanPositions positions_;

@@ -1,0 +1,129 @@
+#!/usr/bin/python3
+"""Commands that read before they write run at the leader of their key, whoever receives them."""
+
+import json
+import re
+import signal
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import fixture
+import resp
+import servers
+from fixture import wait_for
+
+COUNT = "return redis.call('hincrby', KEYS[1], 'n', 1)"
+NO_SCRIPTS = "redis: {timeout_ms: 30000, scripts: false}\n"
+
+
+class AtLeader(fixture.Case):
+    def start(self, count=5, redis=servers.PATIENT):
+        self.cluster.configure(count, redis=True)
+        self.cluster.settings.write_text(servers.SMALL_STORAGE + redis)
+        self.cluster.start()
+        self.leader = self.cluster.leaders()[0]
+        self.follower = (self.leader + 1) % 5
+
+    def connect(self, server):
+        return self.enterContext(resp.Connection(self.cluster.redis_ports[server]))
+
+    def redis_requests(self, server):
+        url = f"http://127.0.0.1:{self.cluster.metrics_ports[server]}/metrics"
+        with urllib.request.urlopen(url) as page:
+            found = re.search(r'frontend="redis",status="ok"} (\d+)', page.read().decode())
+        return int(found[1])
+
+    def test_a_follower_sends_one_request_however_many_keys_a_script_finds(self):
+        self.start()
+        client = self.connect(self.follower)
+        script = "for n = 1, 50 do redis.call('rpush', 'k' .. n, n) end return 1"
+        self.assertEqual(client.call("EVAL", script, 0), 1)
+        before = self.redis_requests(self.follower)
+        self.assertEqual(client.call("EVAL", script, 0), 1)
+        self.assertLess(self.redis_requests(self.follower) - before, 10)
+        self.assertEqual(client.call("LRANGE", "k50", 0, -1), [b"50", b"50"])
+
+        large = [b"%d" % n * 600_000 for n in range(3)]  # more than a session stores
+        self.assertEqual(client.call("RPUSH", "large", *large), 3)
+        self.assertEqual(client.pipeline(("LPOP", "large"), ("LPOP", "large", 5)),
+                         [large[0], large[1:]])
+        self.assertEqual(client.call("RPUSH", "long", *range(50_000)), 50_000)
+        self.assertEqual(client.call("LTRIM", "long", -2, -1), resp.OK)  # in parts
+        self.assertEqual(client.call("LRANGE", "long", 0, -1), [b"49998", b"49999"])
+
+    def restart_follower(self, redis):
+        self.cluster.kill(self.follower)
+        self.cluster.settings.write_text(servers.SMALL_STORAGE + redis)
+        self.cluster.start()
+        return self.connect(self.follower)
+
+    def test_a_leader_runs_no_script_for_a_server_without_scripts(self):
+        self.start()
+        sha = self.connect(self.leader).call("SCRIPT", "LOAD", COUNT)
+        client = self.restart_follower(NO_SCRIPTS)
+        self.assertIn("redis.scripts", client.call("EVALSHA", sha, 1, "k").text)
+        self.assertEqual(client.call("HINCRBY", "k", "n", 1), 1)
+
+    def test_a_server_runs_its_scripts_if_the_leader_has_none(self):
+        self.start(redis=NO_SCRIPTS)
+        self.assertEqual(self.restart_follower(servers.PATIENT).call("EVAL", COUNT, 1, "k"), 1)
+
+    def test_each_command_counts_once_when_leaders_freeze_and_die(self):
+        self.start()
+        counts, stop = [], threading.Event()
+
+        def count(n, port):
+            with resp.Connection(port) as client:
+                while not stop.is_set():
+                    counts.append(client.call("EVAL", COUNT, 1, "k") if n % 2
+                                  else client.call("HINCRBY", "k", "n", 1))
+
+        def await_progress():
+            enough = len(counts) + 100
+            wait_for("more commands", lambda: len(counts) > enough)
+
+        for dies in (False, True, False, True):
+            leader = wait_for("a leader", self.cluster.leaders)[0]
+            process = self.cluster.servers[self.cluster.address(leader)]
+            ports = [port for n, port in enumerate(self.cluster.redis_ports) if n != leader]
+            stop.clear()
+            with ThreadPoolExecutor(8) as pool:
+                runs = pool.map(count, range(8), ports * 2)
+                try:
+                    await_progress()
+                    process.send_signal(signal.SIGSTOP)
+                    await_progress()
+                    self.cluster.kill(leader) if dies else process.send_signal(signal.SIGCONT)
+                    self.cluster.start()
+                finally:
+                    stop.set()
+                list(runs)
+        self.assertEqual([count for count in counts if not isinstance(count, int)], [])
+        self.assertEqual(sorted(counts), list(range(1, len(counts) + 1)))
+
+    def test_a_job_that_waits_for_a_lost_group_fails_alone(self):
+        self.start(10, "redis: {timeout_ms: 4000, script_timeout_ms: 10000}\n")
+        keys = {json.loads(self.cluster.kv739("--json", "ring", key).stdout)["group"]: key
+                for key in "abcdefghijkl"}
+        lost = self.cluster.status()["groups"][1]["members"]
+        self.cluster.kill(*(member["server"] for member in lost[:3]))
+        script = "redis.call('hset', KEYS[1], 'f', 1) return redis.call('incr', ARGV[1])"
+        stop = threading.Event()
+
+        def count(n):
+            with resp.Connection(self.cluster.redis_ports[self.follower]) as client:
+                while not stop.is_set():
+                    self.assertIsInstance(client.call("HINCRBY", keys[0], n, 1), int)
+
+        with ThreadPoolExecutor(4) as pool:
+            runs = pool.map(count, range(4))
+            reply = self.connect(self.follower).call("EVAL", script, 1, keys[0], keys[1])
+            stop.set()
+            list(runs)
+        self.assertEqual(reply.code, "UNAVAILABLE")
+        self.assertEqual(self.connect(self.follower).call("HEXISTS", keys[0], "f"), 0)
+
+
+if __name__ == "__main__":
+    fixture.run_tests()
