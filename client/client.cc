@@ -618,6 +618,11 @@ void Client::LearnMap(kv::ClusterMap map, const std::string& from) {
   engine_.LearnMap(std::move(map), from);
 }
 
+void Client::LearnLeader(raft::GroupId group, absl::string_view address) {
+  const std::lock_guard lock(mutex_);
+  engine_.LearnLeader(group, address);
+}
+
 bool Client::PauseFor(std::chrono::milliseconds time) {
   std::unique_lock lock(mutex_);
   return !closes_.wait_for(lock, time, [this] { return closed(); });

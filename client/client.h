@@ -154,6 +154,7 @@ class Client final : public Runtime, private Link::Owner {
   kv::ClusterMap KnownMap();
   // `from`: the address of the server that gave it.
   void LearnMap(kv::ClusterMap map, const std::string& from);
+  void LearnLeader(raft::GroupId group, absl::string_view address);
   // Lets time pass; false, and sooner, when the client is being closed.
   bool PauseFor(std::chrono::milliseconds time);
 

@@ -176,6 +176,11 @@ class Engine {
   void LearnMap(kv::ClusterMap map, absl::string_view from = "") {
     TakeMap(std::move(map), router_.Find(from));
   }
+  // The next attempts go there. An unknown address is ignored.
+  void LearnLeader(raft::GroupId group, absl::string_view address) {
+    if (const auto node = router_.Find(address))
+      router_.Succeeded(group, *node);
+  }
   // As Router::SetFileMap().
   void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
   // Lets time pass. To be called at least every few milliseconds while

@@ -50,6 +50,8 @@ class CallForwarder {
   virtual void Forward(ForwardedCall call) = 0;
   // While true, calls are collected and then sent together.
   virtual void Hold(bool /*hold*/) {}
+  // This server leads the group: the next calls try it first.
+  virtual void NoteLeadership(raft::GroupId /*group*/) {}
   // For kv::WatchOptions::pages.
   virtual std::shared_ptr<kv::PagePool> watch_pages() const { return nullptr; }
 };

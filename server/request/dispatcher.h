@@ -102,6 +102,9 @@ class Dispatcher {
                absl::Duration time_left = absl::InfiniteDuration()) const;
   // See CallForwarder::Hold().
   void Hold(bool hold) const { forwarder_->Hold(hold); }
+  void NoteLeadership(raft::GroupId group) const {
+    forwarder_->NoteLeadership(group);
+  }
   std::shared_ptr<kv::PagePool> watch_pages() const {
     return forwarder_->watch_pages();
   }

@@ -71,6 +71,7 @@ class EmbeddedClientImpl : public EmbeddedClient {
   void Start(const SubmitLocally& submit) override;
   void Forward(ForwardedCall forwarded) override;
   void Hold(bool hold) override;
+  void NoteLeadership(raft::GroupId group) override;
   std::shared_ptr<kv::PagePool> watch_pages() const override {
     return watch_pages_;
   }
@@ -82,6 +83,7 @@ class EmbeddedClientImpl : public EmbeddedClient {
 
   // Counts the call as in flight and returns the client, or sets its result.
   client::Client* Admit(Call* call) ABSL_LOCKS_EXCLUDED(mutex_);
+  client::Client* ClientFor(bool watches) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Why there is no room for the call, or "".
   std::string TakeRoom(const Call& call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void LeaveRoom(const Call& call) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -251,13 +253,16 @@ client::Client* EmbeddedClientImpl::Admit(Call* call) {
     call->result = kv::Failure(kv::Code::kOverloaded, std::move(why));
     return nullptr;
   }
+  return ClientFor(call->of_watch);
+}
+
+client::Client* EmbeddedClientImpl::ClientFor(bool watches) {
   const ForwardLimits& limits = options_.limits;
-  std::unique_ptr<client::Client>& client =
-      call->of_watch ? watch_client_ : client_;
+  std::unique_ptr<client::Client>& client = watches ? watch_client_ : client_;
   if (client == nullptr) {
-    client = MakeClient(call->of_watch ? limits.watch_calls
-                                       : limits.calls + limits.http_calls +
-                                             limits.redis_calls);
+    client = MakeClient(watches ? limits.watch_calls
+                                : limits.calls + limits.http_calls +
+                                      limits.redis_calls);
   }
   return client.get();
 }
@@ -340,6 +345,12 @@ void EmbeddedClientImpl::Hold(bool hold) {
   client->Hold(hold);
   // Another thread may have ended the hold just before this one began it.
   if (hold && !held_) client->Hold(false);
+}
+
+void EmbeddedClientImpl::NoteLeadership(raft::GroupId group) {
+  const std::lock_guard lock(mutex_);
+  if (!stopped_)
+    ClientFor(/*watches=*/false)->LearnLeader(group, options_.self);
 }
 
 void EmbeddedClientImpl::OnNewMap() {

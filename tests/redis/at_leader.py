@@ -102,6 +102,29 @@ class AtLeader(fixture.Case):
         self.assertEqual([count for count in counts if not isinstance(count, int)], [])
         self.assertEqual(sorted(counts), list(range(1, len(counts) + 1)))
 
+    def test_a_new_leader_does_not_ask_its_frozen_predecessor(self):
+        self.start(redis="redis: {timeout_ms: 1950}\n")  # for one silent server, and not two
+        clients = [self.connect(n) for n in range(5) if n != self.leader]
+        for client in clients:
+            wait_for("a write", lambda client=client: client.call("SET", "s", 1) == resp.OK)
+        frozen = self.cluster.servers[self.cluster.address(self.leader)]
+        frozen.send_signal(signal.SIGSTOP)
+        self.addCleanup(frozen.send_signal, signal.SIGCONT)
+        wait_for("a new leader", lambda: self.cluster.leaders().get(0) not in (None, self.leader))
+        others = {*range(5)} - {self.leader, self.cluster.leaders()[0]}
+        self.assertEqual(self.connect(others.pop()).call("RPUSH", "k", 1), 1)
+
+    def test_a_push_does_not_wait_behind_endless_scripts(self):
+        self.start(redis="redis: {timeout_ms: 30000, script_timeout_ms: 700}\n")
+        clients = [self.connect(self.follower) for _ in range(8)]
+        with ThreadPoolExecutor(8) as pool:
+            runs = [pool.submit(client.call, "EVAL", "while true do end", 1, n)
+                    for n, client in enumerate(clients)]
+            pusher = self.connect(self.follower)
+            wait_for("the scripts", lambda: pusher.call("CLIENT", "LIST").count(b"cmd=eval") == 8)
+            self.assertEqual(pusher.call("RPUSH", "k", 1), 1)
+            self.assertLess(sum(run.done() for run in runs), 6)
+
     def test_a_job_that_waits_for_a_lost_group_fails_alone(self):
         self.start(10, "redis: {timeout_ms: 4000, script_timeout_ms: 10000}\n")
         keys = {json.loads(self.cluster.kv739("--json", "ring", key).stdout)["group"]: key
@@ -112,12 +135,12 @@ class AtLeader(fixture.Case):
         stop = threading.Event()
 
         def count(n):
-            with resp.Connection(self.cluster.redis_ports[self.follower]) as client:
+            with resp.Connection(self.cluster.redis_ports[n]) as client:
                 while not stop.is_set():
                     self.assertIsInstance(client.call("HINCRBY", keys[0], n, 1), int)
 
-        with ThreadPoolExecutor(4) as pool:
-            runs = pool.map(count, range(4))
+        with ThreadPoolExecutor(6) as pool:
+            runs = pool.map(count, [self.follower, *range(5)])
             reply = self.connect(self.follower).call("EVAL", script, 1, keys[0], keys[1])
             stop.set()
             list(runs)

@@ -2,6 +2,7 @@
 """Contention, blocking commands and publish/subscribe through all servers of a real cluster."""
 
 import contextlib
+import re
 import threading
 import unittest
 from collections.abc import Callable
@@ -67,6 +68,34 @@ class Queues(unittest.TestCase):
         terms = [group["term"] for group in self.cluster.status()["groups"]]
         self.assertEqual(client.call("EVAL", script, 0), 1)
         self.assertEqual([group["term"] for group in self.cluster.status()["groups"]], terms)
+
+    def test_many_small_writes_fit_in_one_script(self) -> None:
+        client = self.connect(1)
+        script = """for n = 1, 5000 do
+            local element = string.rep('x', 1000) .. n
+            redis.call('rpush', KEYS[1], element)
+            redis.call('zadd', KEYS[2], n, n)
+            redis.call('hset', KEYS[3], n, n)
+            redis.call('xadd', KEYS[4], '*', 'n', n)
+            redis.call('set', KEYS[5], element)
+        end
+        for n = 1, 4999 do redis.call('lpop', KEYS[1]) end
+        return redis.call('llen', KEYS[1])"""
+        self.assertEqual(client.call("EVAL", script, 5, *(f"small:{n}" for n in range(5))), 1)
+
+    def test_info_counts_hits_and_misses_of_reads(self) -> None:
+        def lookups() -> list[int]:
+            text = b"".join(self.connect(n).call("INFO", "stats") for n in range(5))
+            return [sum(map(int, re.findall(rb"keyspace_%s:(\d+)" % name, text)))
+                    for name in (b"hits", b"misses")]
+
+        client, (hits, misses) = self.connect(3), lookups()
+        client.pipeline(("SET", "hit", 1), ("RPUSH", "hit:list", 1), ("INCR", "hit"))
+        for command in (("GET", "hit"), ("MGET", "hit", "miss"), ("TTL", "hit"), ("LLEN", "miss"),
+                        ("EVAL", "redis.call('incr', 'hit') return redis.call('get', 'miss')", 0)):
+            client.call(*command)
+        client.pipeline(("MULTI",), ("LPUSH", "hit:list", 2), ("LLEN", "hit:list"), ("EXEC",))
+        self.assertEqual(lookups(), [hits + 4, misses + 3])
 
     def test_random_members_are_members(self) -> None:
         client, members = self.connect(1), {b"%d" % n * 20 for n in range(300)}

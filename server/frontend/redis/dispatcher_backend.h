@@ -31,6 +31,9 @@ class DispatcherBackend final : public Backend {
                 absl::Duration time_left, Done done) override;
   bool SubmitHere(const server::Sender& sender, server::Operation&& operation,
                   absl::Duration time_left) override;
+  void NoteLeadership(raft::GroupId group) override {
+    dispatcher_->NoteLeadership(group);
+  }
   void Post(Task task) override;
   void After(absl::Duration delay, Task task) override;
   absl::Duration MonotonicTime() const override;

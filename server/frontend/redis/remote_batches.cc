@@ -36,6 +36,7 @@ void RemoteBatches::Start(const std::shared_ptr<RemoteOwner>& owner) {
     KV739_PROBE(redis_retry_meets_its_running_batch);
     return owner->Reject(kv::Code::kOverloaded, kv::kBatchIsRunning);
   }
+  services_.backend->NoteLeadership(request.group);
   const std::string value = std::exchange(request.value, {});
   if (value.empty()) return owner->Settle();
   if (bytes_ >= services_.options.read_memory) {

@@ -163,6 +163,8 @@ void InfoCommand(const LocalContext& context) {
     info.Add("total_connections_received", services.total_connections);
     info.Add("total_commands_processed", services.total_commands);
     info.Add("evicted_keys", 0);
+    info.Add("keyspace_hits", services.lookups.hits);
+    info.Add("keyspace_misses", services.lookups.misses);
     info.Add("pubsub_channels",
              services.broker->subscriptions().channel_count());
     info.Add("pubsub_patterns",

@@ -71,6 +71,7 @@ struct Services {
   std::map<uint64_t, const ClientState*> clients;  // by id
   uint64_t total_connections = 0;
   uint64_t total_commands = 0;
+  Lookups lookups;  // the executor adds to these
 
   // For INFO: the last counts, and when counting last began.
   struct KeyCount {

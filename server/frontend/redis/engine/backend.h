@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "absl/functional/any_invocable.h"
@@ -64,6 +65,13 @@ struct EngineOptions {
   }
 };
 
+// Of keys, by commands that only read.
+struct Lookups {
+  uint64_t hits = 0;
+  uint64_t misses = 0;
+  static auto Fields(auto& self) { return std::tie(self.hits, self.misses); }
+};
+
 class Backend {
  public:
   using Done = absl::AnyInvocable<void(kv::Result)>;
@@ -88,6 +96,8 @@ class Backend {
                           absl::Duration /*time_left*/) {
     return false;
   }
+  // This server leads the group, so requests need not try another one first.
+  virtual void NoteLeadership(raft::GroupId /*group*/) {}
   virtual void Post(Task task) = 0;  // any thread
   virtual void After(absl::Duration delay, Task task) = 0;
   virtual absl::Duration MonotonicTime() const = 0;  // any thread

@@ -56,6 +56,15 @@ struct Executor::Batch {
       return call.attempt != nullptr && call.may_write;
     });
   }
+  static bool HaveOneOwner(const Job& a, const Job& b) {
+    return a.owner == b.owner && a.remote == b.remote;
+  }
+  bool is_shared() const { return !HaveOneOwner(jobs[0], jobs[count - 1]); }
+  // Of its next request. If one of several servers' batches waits for a lost
+  // group, the others have time left to run alone.
+  absl::Duration RequestDeadline(absl::Duration now) const {
+    return is_remote() && is_shared() ? (now + deadline()) / 2 : deadline();
+  }
   // All its jobs are from other servers, or none.
   bool is_remote() const { return jobs.front().remote != nullptr; }
 

@@ -103,6 +103,7 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
                                                size_t max_bytes, Pass* pass) {
   std::vector<std::string> replies;
   replies.reserve(jobs.size());
+  pass->lookups = {};
   for (const Job& job : jobs) {
     Reply reply(job.protocol,
                 std::min(max_bytes, pass->options->max_command_bytes));

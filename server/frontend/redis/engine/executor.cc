@@ -36,6 +36,10 @@ bool IsRejectedByValue(kv::Code code) {
          kv::Describe(code).rejection != nullptr;
 }
 
+bool HasScript(absl::Span<const Job> jobs) {
+  return AnyCall(jobs, [](const Call& call) { return call.script != nullptr; });
+}
+
 void NoteOwner(const Job& job, std::vector<std::shared_ptr<JobOwner>>* owners) {
   if (owners->empty() || owners->back() != job.owner) {
     owners->push_back(job.owner);
@@ -79,9 +83,7 @@ void Executor::Start(BatchPtr batch) {
 
 void Executor::Evaluate(BatchPtr batch) {
   // A script must not run again for a replay. Its first pass only finds KEYS.
-  const bool has_script = AnyCall(batch->current(), [](const Call& call) {
-    return call.script != nullptr;
-  });
+  const bool has_script = HasScript(batch->current());
   const bool on_pool =
       has_script && (batch->pass.needs_runner || !batch->fetched.empty());
   // A receipt has the replies before the commit.
@@ -292,7 +294,7 @@ void Executor::Read(Batch& batch, std::vector<std::string> keys, bool may_wait,
                       .since_unix_ms = batch.since_unix_ms});
   }
   KeyFetch fetch{.identity = batch.identity(),
-                 .deadline = batch.deadline(),
+                 .deadline = batch.RequestDeadline(backend_->MonotonicTime()),
                  .roots = &batch.fetched,
                  .reservation = batch.reservation};
   if (may_wait && batch.reservation && batch.reservation->empty()) {
@@ -447,7 +449,7 @@ void Executor::Commit(BatchPtr batch) {
                     });
   std::string first_key = extension ? transaction.first_key() : "";
   RunTransaction(backend_, *state.identity(), std::move(transaction),
-                 {.deadline = state.deadline(),
+                 {.deadline = state.RequestDeadline(backend_->MonotonicTime()),
                   .needs_results = state.workspace->has_deferred(),
                   .needs_outcome = pops,
                   .extension = extension},
@@ -585,6 +587,8 @@ void Executor::Finish(BatchPtr batch, std::vector<std::string> replies) {
     replies.pop_back();
     batch->jobs[replies.size()].calls[0] = *std::move(batch->pass.rest);
   }
+  services_->lookups.hits += batch->pass.lookups.hits;
+  services_->lookups.misses += batch->pass.lookups.misses;
   if (!batch->pass.unknown_command.empty()) {
     services_->count_unknown(batch->pass.unknown_command);
   }
@@ -645,13 +649,20 @@ void Executor::EndTurn(Turn& turn) {
   for (const QueueKey& key : std::exchange(turn.keys, {})) turns_.erase(key);
   std::deque<std::vector<Job>> waiting = std::exchange(turn.waiting, {});
   if (waiting.empty()) return;
-  std::vector<Job> jobs;
-  while (
-      !waiting.empty() &&
-      (jobs.empty() || jobs.size() + waiting.front().size() <= kMaxBatchJobs)) {
-    absl::c_move(waiting.front(), std::back_inserter(jobs));
-    waiting.pop_front();
+  auto end = waiting.begin();
+  for (size_t count = 0; end != waiting.end(); ++end) {
+    count += end->size();
+    if (count > kMaxBatchJobs && end != waiting.begin()) break;
   }
+  // A batch ends after a slow script, so other commands go first.
+  std::stable_partition(waiting.begin(), end, [](const std::vector<Job>& some) {
+    return !HasScript({some.data(), 1});
+  });
+  std::vector<Job> jobs;
+  for (auto some = waiting.begin(); some != end; ++some) {
+    absl::c_move(*some, std::back_inserter(jobs));
+  }
+  waiting.erase(waiting.begin(), end);
   auto batch = std::make_unique<Batch>(std::move(jobs));
   batch->turn = std::make_shared<Turn>();
   batch->turn->waiting = std::move(waiting);

@@ -55,8 +55,8 @@ void Executor::Forward(BatchPtr batch) {
   kv::Request request{{kv::Action::kRedisBatch, batch->jobs[0].first_key}};
   while (true) {
     const absl::Span<const Job> jobs = batch->current();
-    request.value = kv::EncodeFields(BatchHeader{
-        options_.settings, jobs.front().owner != jobs.back().owner});
+    request.value =
+        kv::EncodeFields(BatchHeader{options_.settings, batch->is_shared()});
     AppendJobs(jobs, options_, /*sources=*/true, &request.value);
     if (request.value.size() <= kMaxForwardedBytes) break;
     if (batch->count == 1) return RunHere(std::move(batch), false);
@@ -86,9 +86,7 @@ void Executor::OnForwarded(BatchPtr batch, const kv::Result& result) {
   std::optional<BatchOutcome> outcome =
       kv::DecodeFields<BatchOutcome>(result.value);
   if (outcome && outcome->end == End::kUnavailable) {
-    if (batch->current().back().owner != batch->jobs.front().owner) {
-      return SplitByOwner(std::move(batch));
-    }
+    if (batch->is_shared()) return SplitByOwner(std::move(batch));
     return GiveUp(std::move(batch), kv::Failure(kv::Code::kUnavailable,
                                                 std::move(outcome->message)));
   }
@@ -123,11 +121,10 @@ void Executor::RunHere(BatchPtr batch, bool for_a_while) {
 
 // One of the jobs may wait for a lost group.
 void Executor::SplitByOwner(BatchPtr batch) {
-  KV739_PROBE(redis_shared_batch_is_split);
   std::vector<Job> jobs = std::exchange(batch->jobs, {});
   for (auto first = jobs.begin(); first != jobs.end();) {
     const auto end = std::find_if(first, jobs.end(), [&](const Job& job) {
-      return job.owner != first->owner;
+      return !Batch::HaveOneOwner(job, *first);
     });
     auto alone = std::make_unique<Batch>(std::vector<Job>(
         std::make_move_iterator(first), std::make_move_iterator(end)));

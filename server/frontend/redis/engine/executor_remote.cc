@@ -64,6 +64,9 @@ void Executor::SettleRemote(BatchPtr batch) {
 }
 
 void Executor::GiveUpRemote(BatchPtr batch, const kv::Result& failure) {
+  if (failure.code != kv::Code::kUnknown && batch->is_shared()) {
+    return SplitByOwner(std::move(batch));
+  }
   const absl::Duration expired =
       std::max(batch->deadline(), backend_->MonotonicTime());
   for (const Job& job : batch->current()) {

@@ -214,6 +214,7 @@ JobEffects JobEffects::Of(absl::Span<const Job> jobs, const Pass& pass,
   }
   if (!ends) return effects;
   effects.unknown_command = pass.unknown_command;
+  effects.lookups = pass.lookups;
   if (pass.rest) {
     effects.rest = pass.rest->arguments;
     effects.removed = pass.rest->removed.value_or(0);
@@ -232,6 +233,7 @@ bool JobEffects::MoveTo(absl::Span<const Job> jobs, Pass* pass) {
     static_cast<AttemptOutcome&>(*attempt) = std::move(outcome);
   }
   pass->unknown_command = Excerpt(unknown_command);
+  pass->lookups = lookups;
   pass->rest.reset();
   if (rest.empty()) return true;
   if (jobs.empty() || jobs.back().calls.size() != 1 ||

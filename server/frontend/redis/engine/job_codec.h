@@ -39,9 +39,10 @@ struct JobEffects {
   Arguments rest;                               // of Pass::rest, or empty
   uint64_t removed = 0;
   std::string unknown_command;
+  Lookups lookups;
   static auto Fields(auto& self) {
     return std::tie(self.attempts, self.rest, self.removed,
-                    self.unknown_command);
+                    self.unknown_command, self.lookups);
   }
 };
 

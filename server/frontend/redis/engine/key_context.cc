@@ -54,6 +54,7 @@ std::string Pass::CheckPermission(const Identity& identity,
 
 void KeyContext::Run() {
   pass_.adds = pass_.adds || call_.adds;
+  keys().BeginCommand(call_.may_write ? nullptr : &pass_.lookups);
   call_.handler(*this);
   keys().EndCommand();
   if (!keys().fault().empty()) {

@@ -37,6 +37,7 @@ struct Pass {
   // If set, the current job must have no effect: its error.
   std::string abort;
   std::string unknown_command;  // the last that a script has called
+  Lookups lookups;
 };
 
 // SplitMix64.

@@ -103,6 +103,15 @@ const std::string* Workspace::FindPage(const std::string& key) {
 }
 
 const Value* Workspace::Current(Item& item) {
+  const Value* const value = ValueOf(item);
+  if (lookups_ != nullptr &&
+      std::exchange(item.second.last_command, command_) != command_) {
+    ++(value != nullptr ? lookups_->hits : lookups_->misses);
+  }
+  return value;
+}
+
+const Value* Workspace::ValueOf(Item& item) {
   Entry& entry = item.second;
   if (entry.change == Change::kReplace) {
     return entry.written ? &*entry.written : nullptr;
@@ -171,7 +180,8 @@ void Workspace::ExpectMissing(absl::string_view key) {
 }
 
 void Workspace::BeginChange(Entry& entry) {
-  other_written_bytes_ = written_bytes() - BytesOfValue(entry.written);
+  other_written_bytes_ =
+      written_bytes() - page_bytes_ - BytesOfValue(entry.written);
   last_written_ = &entry;
 }
 
@@ -282,6 +292,7 @@ void Workspace::DropCollection(Entry& entry) {
 }
 
 void Workspace::EndCommand() {
+  lookups_ = nullptr;
   if (loader_) AwaitPages();
   for (Item* const item : std::exchange(opened_, {})) {
     Entry& entry = item->second;

@@ -79,6 +79,11 @@ class Workspace final : private kv::PageSource {
   kv::Version VersionOf(absl::string_view key);  // as it was read
   // A record of kv::kMessagesId, of at most kv::kMaxValueBytes.
   void Publish(absl::string_view record);
+  // Each key that the command reads counts once in `lookups`, if that is given.
+  void BeginCommand(Lookups* lookups) {
+    ++command_;
+    lookups_ = lookups;
+  }
   // The changes of collections become those of their keys.
   void EndCommand();
 
@@ -133,7 +138,8 @@ class Workspace final : private kv::PageSource {
     bool wants_value = false;
     bool wants_existence = false;
     uint8_t peeks = 0;
-    size_t last_job = 0;  // that has used it
+    size_t last_job = 0;      // that has used it
+    size_t last_command = 0;  // that has counted it
     // Of kIncrement: the sum of the deltas, and the extremes on the way.
     int64_t sum = 0;
     int64_t lowest = 0;
@@ -156,7 +162,8 @@ class Workspace final : private kv::PageSource {
   const KeyState* Require(Item& item);
   const std::string* FindPage(const std::string& key) override;
   void DropCollection(Entry& entry);
-  const Value* Current(Item& item);
+  const Value* Current(Item& item);  // counts the lookup
+  const Value* ValueOf(Item& item);
   void Replace(Entry& entry, std::optional<Value> value, kv::Millis ttl_ms);
   void BeginChange(Entry& entry);
   static kv::Step WriteOf(const Item& item);
@@ -169,6 +176,8 @@ class Workspace final : private kv::PageSource {
   absl::AnyInvocable<bool()> loader_;
   std::shared_ptr<const kv::ClusterMap> map_;  // once it is needed
   size_t job_ = 0;
+  size_t command_ = 0;
+  Lookups* lookups_ = nullptr;
   bool needs_commit_ = false;
   absl::node_hash_map<std::string, Entry> entries_;
   std::vector<const Item*> order_;  // of their first use
