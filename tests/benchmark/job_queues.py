@@ -5,7 +5,7 @@
   untagged  the same on five groups, with a name that has no hash tag
   lists     LPUSH with BRPOP through all servers, and the delay of a blocked client
   scripts   the CPU time of a redis.call(), and of starting a large script
-  sizes     the CPU time of commands on small and on large collections; one server
+  sizes     the CPU time of commands on small and on large collections; three servers
 
 All but `untagged` and `sizes` run in turn with Valkey, with four replicas and appendfsync always.
 Needs `./run install redis_clients compare`. Prints Markdown tables of the median (lowest-highest).
@@ -13,14 +13,17 @@ Needs `./run install redis_clients compare`. Prints Markdown tables of the media
 
 import argparse
 import contextlib
+import ctypes
 import itertools
 import os
 import random
+import re
 import shutil
 import statistics
 import subprocess
 import sys
 import time
+import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -61,8 +64,8 @@ class Store:
 
 
 @contextlib.contextmanager
-def kv739(options, servers=5, groups=1):
-    with fixture.running(options.build, servers, groups, redis=True) as cluster:
+def kv739(options, groups=1):
+    with fixture.running(options.build, 5, groups, redis=True) as cluster:
         yield Store(cluster.redis_ports, [process.pid for process in cluster.processes])
 
 
@@ -132,30 +135,55 @@ def measure_scripts(store):
         "for n = 1, 5000 do redis.call('incr', KEYS[1]) end", 20) / 5000
 
 
-def measure_sizes(options, table):
-    def fill(name, key, size, words, step):
-        store.cpu_us_of((name, key, *itertools.chain(*map(words, range(n, min(n + step, size)))))
-                        for n in range(0, size, step))
+def in_stored_order(cluster, key, size):
+    """Member names by their hash. In any other order, each insertion would rewrite a page."""
+    url = cluster.status()["servers"][0]["console_url"]
+    with urllib.request.urlopen(f"{url}v1/kv/{key}") as root:
+        varint = re.findall(rb"[\x80-\xff]*[\x00-\x7f]", root.read())[3]  # Collection::Root::seed
+    seed = sum((byte & 127) << 7 * n for n, byte in enumerate(varint))
+    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
+    xxh3.restype = ctypes.c_uint64
+    xxh3.argtypes = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
+    return sorted((b"m%d" % n for n in range(size)), key=lambda name: xxh3(name, len(name), seed))
 
-    with kv739(options, servers=1) as store:
-        for column, size, length in (("small", 10_000, 10_000),
-                                     ("large", options.members, options.elements)):
-            fill("HSET", "hash", size, lambda n: (f"m{n}", n), 5000)
-            fill("ZADD", "zset", size, lambda n: (n, f"m{n}"), 5000)
-            fill("RPUSH", "list", length, lambda n: (n,), 50_000)
-            if column == "large":
-                store.cpu_us_of([("LPOP", "list", 1000)] * (length // 10_000))
+
+def measure_sizes(options, table):
+    def fill(name, key, elements):
+        elements = iter(elements)
+        parts = iter(lambda: list(itertools.islice(elements, 10_000)), [])
+        store.cpu_us_of((name, key, *itertools.chain(*part)) for part in parts)
+
+    with fixture.running(options.build, 3, 1, redis=True) as cluster:
+        store = Store(cluster.redis_ports, [process.pid for process in cluster.processes])
+        for column, size in (("small", 10_000), ("large", options.elements)):
+            fill("HSET", "hash", ((f"m{n}", n) for n in range(1000)))
+            fill("HSET", "hash", zip(in_stored_order(cluster, "hash", size), itertools.count()))
+            fill("ZADD", "zset", ((n, f"m{n}") for n in range(1000)))
+            fill("ZADD", "zset", enumerate(in_stored_order(cluster, "zset", size)))
+            fill("RPUSH", "list", zip(range(size + size // 10)))
+            store.cpu_us_of([("LPOP", "list", 1000)] * (size // 10_000))
             commands = {"HSET": lambda n: ("hash", f"m{n}", "x"), "LPOP": lambda n: ("list",),
                         "HGET": lambda n: ("hash", f"m{n}"), "ZRANK": lambda n: ("zset", f"m{n}"),
                         "ZADD": lambda n: ("zset", random.randrange(size), f"m{n}")}
+            fixture.wait_for("the end of compactions", lambda: is_idle(store), 600)
             for name, words in list(commands.items()) * options.rounds:
                 table[f"{name}, µs of CPU"][column].append(store.cpu_us_of(
                     (name, *words(random.randrange(size))) for _ in range(500)))
             with resp.Connection(store.ports[0]) as connection:
-                for key in ("list", "hash", "zset"):
+                connection.call("SET", "string", 1)
+                for key in ("string", "list", "hash", "zset"):
                     start = time.monotonic()
                     connection.call("DEL", key)
-                    table["DEL, ms"][column].append(1000 * (time.monotonic() - start))
+                    table[f"DEL of the {key}, ms"][column].append(1000 * (time.monotonic() - start))
+            fixture.wait_for("the deletion of the pages",
+                             lambda: cluster.status()["groups"][0]["bytes"] == 0, 1200)
+            table["until their pages are gone, s"][column].append(time.monotonic() - start)
+
+
+def is_idle(store):
+    before = store.cpu_us()
+    time.sleep(1)
+    return store.cpu_us() - before < 100_000
 
 
 def main():
@@ -164,10 +192,8 @@ def main():
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="+", choices=[*compared, "untagged", "sizes"])
     parser.add_argument("--rounds", type=int, default=3, help="(%(default)s)")
-    parser.add_argument("--members", type=int, default=1_000_000,
-                        help="of the large hash and sorted set (%(default)s)")
     parser.add_argument("--elements", type=int, default=10_000_000,
-                        help="of the large list; a tenth is popped first (%(default)s)")
+                        help="of a large collection; the list has lost a tenth more (%(default)s)")
     parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD)
     options = parser.parse_args()
     table, sizes = new_table(), new_table()

@@ -63,6 +63,9 @@ def operations(cluster, kv739, client):
         "read-only, three groups": transaction(kv739.Operation.get, 3),
         "Redis `SET`": lambda: redis.call("SET", keys[0], "1"),
         "Redis `SET NX PX`": lambda: redis.call("SET", next(locks), "1", "NX", "PX", "60000"),
+        "Redis `HSET`": lambda: redis.call("HSET", "hash", "field", "1"),
+        "Redis script": lambda: redis.call(
+            "EVAL", "return redis.call('incr', KEYS[1])", 1, keys[0]),
         "Redis `MGET`, two groups": lambda: redis.call("MGET", *keys[:2]),
         "Redis `MGET`, three groups": lambda: redis.call("MGET", *keys[:3]),
     }

@@ -135,8 +135,12 @@ class HundredServers(fixture.Case):
         self.assertEqual(sum('"key-' in line for line in exported.splitlines()), len(KEYS))
 
         # The console of a server outside of group 0 shows all servers.
+        files = f"/proc/{cluster.status()['servers'][50]['pid']}/fd"
+        most_files = len(os.listdir(files)) + SERVERS // 2
         with urllib.request.urlopen("http://localhost:8130/v1/status", timeout=60) as response:
             status = json.load(response)
+        self.assertGreater(len(os.listdir(files)), most_files)
+        wait_for("the console's connections to close", lambda: len(os.listdir(files)) < most_files)
         self.assertEqual((status["verdict"], len(status["servers"])), ("ok", SERVERS + 1))
         self.assertLess(len(cluster.kv739("status").stdout.splitlines()), 40)
 

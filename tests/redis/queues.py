@@ -55,6 +55,18 @@ class Queues(unittest.TestCase):
         self.assertEqual(sum(taken) + int(client.call("GET", "counter")), 200)
         self.assertEqual(client.call("LRANGE", "turns", 0, -1), [b"%d" % n for n in range(1, 201)])
 
+    def test_a_conflict_does_not_end_the_lua_process(self) -> None:
+        script = "redis.call('incr', ARGV[1]) return redis.call('incr', KEYS[1])"
+
+        def work(client: resp.Connection, n: int) -> None:
+            for _ in range(30):
+                replies = client.pipeline(*(("EVAL", script, 1, f"own:{n}", f"shared:{n * m % 3}")
+                                            for m in range(3)))
+                self.assertTrue(all(isinstance(reply, int) for reply in replies), replies)
+        self.together(10, work)
+        for server in self.cluster.servers.values():
+            self.assertNotIn("runs scripts failed", server.output())
+
     def test_the_largest_commands_succeed(self) -> None:
         client, large = self.connect(2), b"x" * 1_024_000
         self.assertEqual(client.call("RPUSH", "large", *[large] * 16), 16)

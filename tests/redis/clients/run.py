@@ -133,6 +133,8 @@ def main() -> None:
         if options.target != "redis":
             with servers.kv739(options.build, groups=4) as cluster:
                 run_all(programs, "kv739", cluster.redis_ports)
+                for server in cluster.servers.values():
+                    fixture.check("runs scripts failed" not in server.output(), server.log)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 require "sidekiq"
 require "sidekiq/api"
 
-ENV["REDIS_URL"] ||= "redis://127.0.0.1:#{ARGV[0]}/5"
+ENV["REDIS_URL"] ||= "redis://127.0.0.1:#{ARGV[0]}/14"
 Sidekiq.options[:poll_interval_average] = 0.1
 
 class Note

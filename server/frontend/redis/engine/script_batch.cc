@@ -122,6 +122,12 @@ class ScriptBatch {
   }
 
   Answer OnJobReply(absl::string_view reply) {
+    scripts_ = 0;
+    // A void pass skips scripts, and its replies are not used.
+    if (!pass_.keys->missing().empty()) {
+      evaluation_.replies.emplace_back();
+      return "";
+    }
     const bool is_exec = job()->kind == Job::Kind::kExec;
     // HELLO may have changed the protocol of the replies that were made before.
     const bool has_others = absl::c_any_of(
@@ -136,7 +142,6 @@ class ScriptBatch {
       return std::nullopt;
     }
     evaluation_.replies.emplace_back(reply);
-    scripts_ = 0;
     return "";
   }
 
