@@ -77,9 +77,13 @@ class Queues(unittest.TestCase):
         self.assertEqual(client.call("RPUSH", "large", *[large] * 17).code, "ERR")
         self.assertEqual(client.call("DEL", "large", *(b"%04096d" % n for n in range(5000))), 1)
         script = "for n = 1, 6005 do redis.call('incr', 'n' .. n) end return 1"
-        terms = [group["term"] for group in self.cluster.status()["groups"]]
+
+        def elections() -> int:  # a transfer of leadership is none
+            return sum(server.output().count("election timeout")
+                       for server in self.cluster.servers.values())
+        before = elections()
         self.assertEqual(client.call("EVAL", script, 0), 1)
-        self.assertEqual([group["term"] for group in self.cluster.status()["groups"]], terms)
+        self.assertEqual(elections(), before)
 
     def test_many_small_writes_fit_in_one_script(self) -> None:
         client = self.connect(1)
@@ -154,6 +158,15 @@ class Queues(unittest.TestCase):
         for n in range(5):
             self.assertEqual([text for text in messages if text.startswith(b"%d" % n)],
                              [b"%d %02d" % (n, count) for count in range(20)])
+
+    def test_a_message_does_not_overtake_that_of_an_earlier_exec(self) -> None:
+        subscriber, client = self.connect(1), self.connect(2)
+        subscriber.call("SUBSCRIBE", "steps")
+        for n in range(0, 600, 2):  # the lists are in all groups
+            client.pipeline(("MULTI",), ("RPUSH", f"steps:{n}", n), ("PUBLISH", "steps", n),
+                            ("EXEC",))
+            client.call("PUBLISH", "steps", n + 1)
+        self.assertEqual([int(subscriber.read()[2]) for _ in range(600)], list(range(600)))
 
     def test_servers_die_and_no_job_is_lost(self) -> None:
         pushed: set[bytes] = set()

@@ -60,6 +60,7 @@ void RemoteBatches::Start(const std::shared_ptr<RemoteOwner>& owner) {
     return owner->Answer(
         kv::EncodeFields(BatchOutcome{BatchOutcome::End::kOtherSettings}));
   }
+  owner->set_server_id(header.server_id);
   absl::Duration time = services_.options.timeout;
   if (request.deadline_nanos != UINT64_MAX) {
     time = absl::Nanoseconds(request.Elapsed(request.deadline_nanos));

@@ -55,8 +55,8 @@ void Executor::Forward(BatchPtr batch) {
   kv::Request request{{kv::Action::kRedisBatch, batch->jobs[0].first_key}};
   while (true) {
     const absl::Span<const Job> jobs = batch->current();
-    request.value =
-        kv::EncodeFields(BatchHeader{options_.settings, batch->is_shared()});
+    request.value = kv::EncodeFields(
+        BatchHeader{options_.settings, batch->is_shared(), options_.server_id});
     AppendJobs(jobs, options_, /*sources=*/true, &request.value);
     if (request.value.size() <= kMaxForwardedBytes) break;
     if (batch->count == 1) return RunHere(std::move(batch), false);

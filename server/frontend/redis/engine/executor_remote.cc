@@ -1,7 +1,10 @@
 // The part of the executor that ends the batches of other servers. Each has one
 // sequence in its session, so it ends with the first commit that has any of its
 // jobs. Its server sends the others again.
+#include <set>
+
 #include "kv/base/fields.h"
+#include "kv/base/page_key.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/frontend/redis/engine/batch.h"
@@ -26,6 +29,22 @@ void ForEachOutcome(absl::Span<const Job> jobs, const Pass& pass,
   }
 }
 
+// Across groups, messages appear only when their intent is resolved. With an
+// empty write to each sender's page, its later messages wait for that.
+void OrderLaterMessages(absl::Span<const Job> jobs,
+                        std::vector<kv::Step>* steps) {
+  std::set<std::string> pages;
+  for (const kv::Step& step : *steps) {
+    if (kv::IsTransientKey(step.key)) pages.insert(step.key);
+  }
+  if (pages.empty()) return;
+  for (const Job& job : jobs) {
+    const auto [page, is_new] = pages.insert(kv::PageKey(
+        kv::kMessagesOwner, kv::kMessagesId, job.remote->server_id()));
+    if (is_new) steps->push_back({kv::Action::kPut, *page});
+  }
+}
+
 }  // namespace
 
 void Executor::SubmitRemote(std::vector<Job> jobs) {
@@ -35,6 +54,7 @@ void Executor::SubmitRemote(std::vector<Job> jobs) {
 bool Executor::AddReceipts(const Batch& batch, kv::Transaction* transaction) {
   if (batch.evaluation.reply_bytes > kv::kMaxReceiptBytes) return false;
   if (!transaction->Writes()) return true;
+  OrderLaterMessages(batch.current(), &transaction->branches[kv::kThen]);
   size_t bytes = 0;
   ForEachOutcome(
       batch.jobs, batch.pass, batch.evaluation.replies,

@@ -22,8 +22,9 @@ namespace kv739::redis {
 struct BatchHeader {
   std::string settings;    // of EngineOptions
   bool is_shared = false;  // by connections, which can still be tried alone
+  uint64_t server_id = 0;  // of EngineOptions
   static auto Fields(auto& self) {
-    return std::tie(self.settings, self.is_shared);
+    return std::tie(self.settings, self.is_shared, self.server_id);
   }
 };
 
@@ -64,6 +65,8 @@ class RemoteOwner {
 
   server::Operation& request() { return request_; }
   raft::GroupId group() const { return request_.group; }
+  uint64_t server_id() const { return server_id_; }  // of the sender
+  void set_server_id(uint64_t id) { server_id_ = id; }
   bool has_ended() const { return ended_; }
   kv::Receipt ReceiptOf(std::string outcome) const {
     return {request_.session, request_.sequence, request_.floor,
@@ -81,6 +84,7 @@ class RemoteOwner {
 
   server::Operation request_;
   const OnEnd on_end_;
+  uint64_t server_id_ = 0;
   bool ended_ = false;
 };
 
