@@ -128,7 +128,7 @@ void Executor::RunScripts(Batch& batch, ScriptRunner& runner) {
     if (MayForward(batch)) return false;
     if (ReadHere(batch, keys, runner)) return true;
     const auto done = std::make_shared<server::Notification>();
-    backend_->Post([this, &batch, keys, done]() mutable {
+    backend_->Post([this, &batch, keys = keys, done]() mutable {
       Read(batch, std::move(keys), /*may_wait=*/false,
            [this, &batch, done](FetchedKeys fetched) {
              if (!Keep(batch, fetched)) batch.interruption = std::move(fetched);
