@@ -93,6 +93,16 @@ class StoredCollections(unittest.TestCase):
         self.check_contents()
         self.import_lines(self.cluster.kv739("export", "--from", "saved").stdout)
 
+    def test_a_file_that_ends_inside_a_collection_replaces_nothing(self) -> None:
+        self.client.call("RPUSH", "cut", *range(2500))
+        self.addCleanup(self.client.call, "DEL", "cut")
+        lines = self.cluster.kv739("export", "--prefix", "cut").stdout.splitlines(keepends=True)
+        (self.cluster.home / "cut.jsonl").write_text(lines[0])
+        self.assertEqual(self.cluster.kv739("import", "cut.jsonl", may_fail=True).returncode, 2)
+        self.assertEqual(self.client.call("LLEN", "cut"), 2500)
+        self.cluster.kv739("import", "cut.jsonl", "--skip-bad", "bad")
+        self.assertEqual(self.client.call("LLEN", "cut"), 1000)
+
     def test_the_command_and_http_show_pages_of_elements(self) -> None:
         self.clear()
         self.client.pipeline(("ZADD", "c/z", *(n // 2 for n in range(2, 1002))), ("SET", LONG, 1))

@@ -393,9 +393,15 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
             absl::StrCat(name_, ": ", status.message())};
   }
   if (const auto open = std::exchange(expected_, std::nullopt)) {
-    ShowNote(absl::StrCat("the input ends inside the collection ",
-                          transfer::Excerpt(std::get<0>(*open)),
-                          "; is it truncated?"));
+    const std::string problem = absl::StrCat(
+        "the input ends inside the collection ",
+        transfer::Excerpt(std::get<0>(*open)),
+        "; it is truncated, or the key was deleted while it was read");
+    if (!redis_ && arguments_.skip_bad.empty()) {
+      return InputError(
+          absl::StrCat(problem, ". --skip-bad imports the part that is there"));
+    }
+    ShowNote(problem);
   }
   if (checked_ && !redis_ && *checked_ != read_) {
     return InputError("the file has changed during the import");
@@ -479,6 +485,11 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
   const auto expected = std::exchange(expected_, std::nullopt);
   if (record.offset > 0 &&
       expected != std::tuple(record.key, record.type, record.offset)) {
+    if (expected) {
+      ShowNote(absl::StrCat("the collection ",
+                            transfer::Excerpt(std::get<0>(*expected)),
+                            " is incomplete"));
+    }
     return "the preceding elements of this collection are missing";
   }
   if (expected && record.offset == 0) {
