@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Commands that read before they write run at the leader of their key, whoever receives them."""
+"""Commands that read before they write run at their key's leader, through any server."""
 
 import json
 import re
