@@ -86,7 +86,8 @@ absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
       Names(Addresses(map))));
 }
 
-FirstStart Wait(std::vector<std::string> silent,
+// `error` is that of one silent server, which may run with other certificates.
+FirstStart Wait(std::vector<std::string> silent, absl::string_view error,
                 std::vector<std::string> differences) {
   FirstStart wait;
   if (!silent.empty()) {
@@ -98,7 +99,8 @@ FirstStart Wait(std::vector<std::string> silent,
             one ? "is" : "are",
             " not responding and may hold data of this cluster. Start ",
             one ? "it" : "them", ", or use --new-cluster to start without ",
-            one ? "it if it is" : "them if they are", " permanently lost"));
+            one ? "it if it is" : "them if they are", " permanently lost (",
+            error, ")"));
   }
   wait.reason = absl::StrJoin(differences, "; ");
   return wait;
@@ -202,12 +204,14 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
         absl::StrCat(listen.ToString(), " is not in the cluster file"));
   }
   std::vector<std::string> silent;
+  absl::string_view error;
   std::vector<std::string> differences;
   const kv::ClusterMap* smallest = &own;
   for (const Asked& other : asked) {
     const std::string name = other.server.ToString();
     if (!other.reply.ok()) {
       if (may_lack == MayLack::kNobody || !IsSpare(own, other.server)) {
+        if (silent.empty()) error = other.reply.status().message();
         silent.push_back(name);
       }
     } else if (other.reply->is_new && start.map == nullptr) {
@@ -223,7 +227,7 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
       (start.map != nullptr && GoesOnWithout(*start.map, in_file->id, asked));
   if (!heard_enough || !differences.empty()) {
     if (heard_enough) silent.clear();
-    return Wait(std::move(silent), std::move(differences));
+    return Wait(std::move(silent), error, std::move(differences));
   }
   if (start.map == nullptr) {
     start.map = std::make_shared<const kv::ClusterMap>(*smallest);

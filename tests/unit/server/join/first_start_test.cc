@@ -71,7 +71,7 @@ TEST_F(FirstStartTest, ItWaitsForEachThatMayHaveTheData) {
   EXPECT_EQ(Decide("nnn-")->reason,
             "waiting for h:5, which is not responding and may hold data of "
             "this cluster. Start it, or use --new-cluster to start without it "
-            "if it is permanently lost");
+            "if it is permanently lost (refused)");
 }
 
 // Its disk was replaced, whoever else is there.
