@@ -475,7 +475,8 @@ class Generator:
         """Sometimes an argument is missing, extra or wrong, but never a short time to live."""
         words = self.arguments.fill(self.random.choice(templates))
         damage = self.random.randrange(40)
-        if damage == 0 and len(words) > 1 and words[0].upper() != "HELLO":
+        # Without its count, SPOP would remove a random member.
+        if damage == 0 and len(words) > 1 and words[0].upper() not in ("HELLO", "SPOP"):
             words.pop()
         elif damage == 1:
             words.append("junk")
