@@ -153,6 +153,11 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
   if (!status.ok()) return StartFailed(status);
   state_ = State::kRunning;
   Note("serves");
+  // A crash at a random step seldom falls between a snapshot and its log.
+  if (world_->profile().has(Fault::kStep) && !world_->calm() &&
+      life_ % 4 == 1) {
+    disk_->store.DieAfterIngestion([this] { Doom(true); });
+  }
   world_->net().ServerUp(index_);
   Tick();
 }

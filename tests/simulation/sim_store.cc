@@ -73,6 +73,7 @@ class SimStore::SimIngestion : public kv::Ingestion {
           std::max(store_->peak_bytes_,
                    store_->BallastBytes() + store_->incoming_bytes_);
     }
+    if (store_->die_after_ingestion_) store_->die_in_ = 1;
     absl::Status status = store_->Step([this] { return ingestion_->Commit(); });
     if (status.ok()) store_->incoming_bytes_ -= std::exchange(bytes_, 0);
     return status;

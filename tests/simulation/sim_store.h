@@ -70,13 +70,17 @@ class SimStore : public kv::Engine {
     die_in_ = steps;
     die_after_ = after;
     die_ = std::move(die);
+    die_after_ingestion_ = false;
+  }
+  void DieAfterIngestion(Die die) {
+    DieAt(0, true, std::move(die));
+    die_after_ingestion_ = true;
   }
   // The process is gone, and with it what was not flushed.
   void Crash() {
     engine_->Crash();
     dead_ = stalled_ = false;
-    die_in_ = 0;
-    die_ = nullptr;
+    DieAt(0, false, nullptr);
   }
   // The rest of a process that dies: nothing becomes durable any more.
   void Kill() { dead_ = true; }
@@ -104,6 +108,7 @@ class SimStore : public kv::Engine {
   bool dead_ = false;
   uint64_t die_in_ = 0;
   bool die_after_ = false;
+  bool die_after_ingestion_ = false;
   Die die_;
 };
 
