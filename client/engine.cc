@@ -245,7 +245,11 @@ void Engine::Retry(const OperationPtr& operation, bool hop) {
 
 Instant Engine::Patience(const Operation& operation) const {
   if (connected_) {
-    return operation.try_timeout + operation.request.wait_ms * kMillisecond;
+    // Each copy of a large request would slow the one that is in progress.
+    constexpr Instant kTimePerMiB = 500 * kMillisecond;
+    const auto mib = static_cast<Instant>(operation.request.bytes() >> 20);
+    return operation.try_timeout + mib * kTimePerMiB +
+           operation.request.wait_ms * kMillisecond;
   }
   const auto servers =
       static_cast<Instant>(router_.MemberCount(operation.group));

@@ -15,6 +15,8 @@ namespace {
 
 // A participant reports ten times per second while a part waits.
 constexpr uint64_t kPartSilenceNanos = 400'000'000;
+// But not while a large part is being sent.
+constexpr uint64_t kSilenceNanosPerMiB = 250'000'000;
 constexpr int kMaxRedirects = 2;
 constexpr size_t kMaxCopies = 8;
 // Beside its encoding: decoded, copied into a part, and queued for its key.
@@ -572,9 +574,12 @@ void TransactionCoordinator::Tick() {
   std::vector<std::pair<RunPointer, raft::GroupId>> silent;
   for (const auto& [id, run] : attempts_) {
     if (run == nullptr || !run->collecting) continue;
+    const uint64_t longest =
+        kPartSilenceNanos +
+        kSilenceNanosPerMiB * (run->request.payload().size() >> 20);
     for (const Call& call : run->calls) {
       if (call.answered || call.heard_nanos == 0) continue;
-      if (context_.nanos() - call.heard_nanos > kPartSilenceNanos ||
+      if (context_.nanos() - call.heard_nanos > longest ||
           !context_.mail().IsReachable(call.node)) {
         silent.emplace_back(run, call.group);
         break;

@@ -412,6 +412,20 @@ TEST_F(EngineTest, ASilentMemberIsLeftButItsLateAnswerCounts) {
   EXPECT_EQ(put->code(), 0);
 }
 
+TEST_F(EngineTest, ALargeRequestIsResentLater) {
+  kv::Request request{{kv::Action::kPut, "k"}};
+  request.value.resize(4 << 20);
+  const auto put = std::make_shared<Operation>(std::move(request));
+  put->deadline = now_ + 5 * kSecond;
+  ASSERT_EQ(engine_.Submit(put, now_), KV739_OK);
+  OpenSession();
+  const Sent first = TakeOne();
+  Advance(2 * kFirstTryTimeout);
+  EXPECT_TRUE(Take().empty());
+  Advance(kFirstTryTimeout + 10 * kMillisecond);
+  EXPECT_NE(TakeOne().node, first.node);
+}
+
 TEST_F(EngineTest, ALateRejectionByTheStoredValueCounts) {
   Sent first;
   auto put = SentPut(&first);
