@@ -170,11 +170,16 @@ def measure_sizes(options, table):
                 table[f"{name}, µs of CPU"][column].append(store.cpu_us_of(
                     (name, *words(random.randrange(size))) for _ in range(500)))
             with resp.Connection(store.ports[0]) as connection:
-                connection.call("SET", "string", 1)
-                for key in ("string", "list", "hash", "zset"):
+                for key, removal in (("string", ["DEL"]), ("string", ["PEXPIRE", 1]),
+                                     ("list", ["PEXPIRE", 1]), ("hash", ["DEL"]), ("zset", ["DEL"])):
+                    connection.call("SET", "string", 1)
                     start = time.monotonic()
-                    connection.call("DEL", key)
-                    table[f"DEL of the {key}, ms"][column].append(1000 * (time.monotonic() - start))
+                    connection.call(removal[0], key, *removal[1:])
+                    while connection.call("EXISTS", key):
+                        pass
+                    table[f"{removal[0]} until the {key} is gone, ms"][column].append(
+                        1000 * (time.monotonic() - start))
+                connection.call("DEL", "string")
             fixture.wait_for("the deletion of the pages",
                              lambda: cluster.status()["groups"][0]["bytes"] == 0, 1200)
             table["until their pages are gone, s"][column].append(time.monotonic() - start)
