@@ -413,6 +413,7 @@ TEST_F(EngineTest, ASilentMemberIsLeftButItsLateAnswerCounts) {
 }
 
 TEST_F(EngineTest, ALargeRequestIsResentLater) {
+  engine_.OnConnected(0);
   kv::Request request{{kv::Action::kPut, "k"}};
   request.value.resize(4 << 20);
   const auto put = std::make_shared<Operation>(std::move(request));
