@@ -171,7 +171,8 @@ def measure_sizes(options, table):
                     (name, *words(random.randrange(size))) for _ in range(500)))
             with resp.Connection(store.ports[0]) as connection:
                 for key, removal in (("string", ["DEL"]), ("string", ["PEXPIRE", 1]),
-                                     ("list", ["PEXPIRE", 1]), ("hash", ["DEL"]), ("zset", ["DEL"])):
+                                     ("list", ["PEXPIRE", 1]), ("hash", ["DEL"]),
+                                     ("zset", ["DEL"])):
                     connection.call("SET", "string", 1)
                     start = time.monotonic()
                     connection.call(removal[0], key, *removal[1:])
