@@ -28,8 +28,8 @@
 // next in turn, at once for the first round of members and one redirect after
 // each pause, otherwise after a pause of kFirstBackoff doubling to
 // kLastBackoff, less up to half by lot. A member that stays silent for
-// kFirstTryTimeout (doubling to kLastTryTimeout) is left too; its late answer
-// still counts.
+// kFirstTryTimeout (doubling to kLastTryTimeout, and longer for a request of
+// 1 MiB or more) is left too; its late answer still counts.
 //
 // A cluster that is created again has another generation. The engine then takes
 // its map and drops the sessions. The new cluster knows none of them, so writes
