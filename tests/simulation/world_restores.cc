@@ -118,7 +118,8 @@ void Restores::PlanInheritance() {
   Plan(source, *DrawPoint(source.checks(), &random_));
   for (const auto& [key, value] : job_->keys) model().AddKey(key);
   inheriting_ = true;
-  sessions_ = source.restores().sessions_;
+  sessions_.insert(source.restores().random_sessions_.begin(),
+                   source.restores().random_sessions_.end());
   // The last point is from after the last write.
   for (const auto& [name, point] : source.checks().points()) {
     inherited_version_ = std::max(inherited_version_, point.highest_serial);
@@ -285,9 +286,11 @@ bool Restores::Hides(const kv::Transaction& reads, uint64_t step,
 void Restores::OnCommitted(const LogFollower& log, const kv::Command& command,
                            const kv::ApplyResult& applied) {
   if (command.op == kv::Op::kOpenSession &&
-      applied.code == kv::ApplyCode::kOk &&
-      !sessions_.insert(applied.session).second) {
-    Fail(absl::StrCat("P25 session ", applied.session, " is opened twice"));
+      applied.code == kv::ApplyCode::kOk) {
+    if (!sessions_.insert(applied.session).second) {
+      Fail(absl::StrCat("P25 session ", applied.session, " is opened twice"));
+    }
+    if (command.sessions_from != 0) random_sessions_.push_back(applied.session);
   }
   if (command.op != kv::Op::kDirectory || !log.machine().directory()) return;
   const kv::RestoreState before =

@@ -101,6 +101,9 @@ class Restores {
   kv::RestoreState state_;  // as it is committed
   std::vector<Closure> closures_;
   std::set<kv::SessionId> sessions_;
+  // Those that a new cluster must not reuse. The others were opened below
+  // feature level 2, where every cluster counts from 1.
+  std::vector<kv::SessionId> random_sessions_;
   // Of a new cluster, from its restore's first write on.
   kv::Version inherited_version_ = 0;
   uint64_t inherited_step_ = kOpenEnd;
