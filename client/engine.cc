@@ -144,13 +144,13 @@ void Engine::Begin(const OperationPtr& operation) {
 // The slot may have moved, or a write have lost its identity: puts that right.
 // False: the operation waits or has ended.
 bool Engine::Settle(const OperationPtr& operation) {
-  const raft::GroupId before = operation->identity.group;
+  const SessionKey before = operation->identity.key();
   const bool identified = operation->identity.session != 0;
   if (InDoubt(*operation) && identified &&
       !KV739_PLANTED(K1_doubt_moves_with_key)) {
     // Nobody else can say what became of it.
-    operation->group = before;
-    if (router_.map().FindGroup(before) != nullptr) return true;
+    operation->group = before.group;
+    if (router_.map().FindGroup(before.group) != nullptr) return true;
     FinishFailed(operation, kv::Code::kUnknown,
                  "the group that received the write no longer exists, and the "
                  "write may have taken effect");
@@ -170,7 +170,7 @@ bool Engine::Settle(const OperationPtr& operation) {
   }
   operation->group = router_.GroupOf(operation->slot);
   if (!operation->request.IsWrite()) return true;
-  if (identified && operation->group == before) return true;
+  if (identified && operation->group == before.group) return true;
   ReleaseIdentity(operation);
   BeginWrite(operation);
   // There is room for another one.
@@ -211,6 +211,9 @@ void Engine::Send(const OperationPtr& operation) {
   NodeQueue& queue = QueueOf(*node);
   queue.tags.push_back(tag);
   ++queue.alive;
+  if (operation->request.wait_ms == 0) {
+    queue.silent_since = std::min(queue.silent_since, now_);
+  }
   Announce(*node);
   if (std::exchange(has_sent_, true) || !NeedsLeader(*operation)) return;
   for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
@@ -246,9 +249,12 @@ void Engine::Retry(const OperationPtr& operation, bool hop) {
 Instant Engine::Patience(const Operation& operation) const {
   if (connected_) {
     // Each copy of a large request would slow the one that is in progress.
+    // But half of the time is kept for other servers.
     constexpr Instant kTimePerMiB = 500 * kMillisecond;
     const auto mib = static_cast<Instant>(operation.request.bytes() >> 20);
-    return operation.try_timeout + mib * kTimePerMiB +
+    const Instant longer = std::min(operation.try_timeout + mib * kTimePerMiB,
+                                    (operation.deadline - now_) / 2);
+    return std::max(operation.try_timeout, longer) +
            operation.request.wait_ms * kMillisecond;
   }
   const auto servers =
@@ -263,6 +269,12 @@ void Engine::ArmNext(const OperationPtr& operation) {
 
 void Engine::OnTimer(const OperationPtr& operation) {
   if (now_ >= EndOf(*operation)) {
+    if (operation->phase == Phase::kTrying) {
+      const NodeIndex node = attempts_.at(operation->attempts.back()).node;
+      if (QueueOf(node).silent_since <= now_ - kFirstTryTimeout) {
+        LeaveSilent(operation->group, node);
+      }
+    }
     FinishAtDeadline(operation);
     return;
   }
@@ -285,14 +297,18 @@ void Engine::OnTimer(const OperationPtr& operation) {
       absl::StrCat(router_.AddressOf(node),
                    attempt.sent ? " is not responding" : " cannot be reached"));
   if (!attempt.sent) DropAttempt(tag, true);
-  router_.Failed(operation->group, node);
-  Shun(node);
-  DoubtMap();
+  LeaveSilent(operation->group, node);
   if (connected_) {
     operation->try_timeout =
         std::min(operation->try_timeout * 2, kLastTryTimeout);
   }
   Send(operation);
+}
+
+void Engine::LeaveSilent(raft::GroupId group, NodeIndex node) {
+  router_.Failed(group, node);
+  Shun(node);
+  DoubtMap();
 }
 
 void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
@@ -321,10 +337,10 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
     Count(*operation);
   }
   effects_.done.push_back(operation);
-  const raft::GroupId group = operation->identity.group;
+  const SessionKey key = operation->identity.key();
   if (operation->identity.session != 0 && !operation->IsCallersSession()) {
     ReleaseIdentity(operation);
-    PumpWaiting(group);
+    PumpWaiting(key);
   }
 }
 
@@ -398,7 +414,8 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   // One that waits for a session has met what the opening of it has.
   const Operation* tried = operation.get();
   if (operation->phase == Phase::kWaiting) {
-    const OperationPtr& opening = sessions_.at(operation->group)->opening;
+    const OperationPtr& opening =
+        sessions_.at(operation->session_key()).opening;
     if (opening != nullptr) tried = opening.get();
   }
   const std::string why = Problems(*tried);
@@ -581,6 +598,7 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
                                         why));
   }
   lost.connected = false;
+  lost.silent_since = kNever;
   lost.rejection.clear();
   Shun(node);
   std::vector<uint64_t> broken;

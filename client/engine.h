@@ -29,7 +29,8 @@
 // each pause, otherwise after a pause of kFirstBackoff doubling to
 // kLastBackoff, less up to half by lot. A member that stays silent for
 // kFirstTryTimeout (doubling to kLastTryTimeout, and longer for a request of
-// 1 MiB or more) is left too; its late answer still counts.
+// 1 MiB or more) is left too; its late answer still counts. If requests end
+// sooner, the member's silence is counted across them.
 //
 // A cluster that is created again has another generation. The engine then takes
 // its map and drops the sessions. The new cluster knows none of them, so writes
@@ -53,6 +54,7 @@
 #include <cstdint>
 #include <deque>
 #include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <random>
@@ -222,9 +224,10 @@ class Engine {
     size_t alive = 0;
     bool announced = false;  // is in effects_.send
     bool connected = false;
-    bool lost = false;          // or could not be connected, since it was
-    Instant shunned_until = 0;  // by reads that any replica may answer
-    std::string rejection;      // of the last attempt to connect
+    bool lost = false;              // or could not be connected, since it was
+    Instant shunned_until = 0;      // by reads that any replica may answer
+    Instant silent_since = kNever;  // the first request since its last answer
+    std::string rejection;          // of the last attempt to connect
   };
   struct Session {
     SessionTracker tracker;
@@ -276,6 +279,7 @@ class Engine {
   // How long a try may stay without an answer.
   Instant Patience(const Operation& operation) const;
   void OnTimer(const OperationPtr& operation);
+  void LeaveSilent(raft::GroupId group, NodeIndex node);
 
   // Attempts (engine.cc).
   void DropAttempt(uint64_t tag, bool refused);
@@ -302,11 +306,10 @@ class Engine {
   void ResolveNamespace(bool got_map);
 
   // Sessions (engine_sessions.cc).
-  void OpenSession(raft::GroupId group);
+  void OpenSession(SessionKey key);
   bool AbandonOpening(const OperationPtr& operation);
-  void SessionOpened(raft::GroupId group, kv::SessionId id);
-  void SessionFailed(raft::GroupId group, kv::Code code,
-                     const std::string& message);
+  void SessionOpened(SessionKey key, kv::SessionId id);
+  void SessionFailed(SessionKey key, kv::Code code, const std::string& message);
   void SessionLost(const WriteIdentity& identity);
   // Returns the session's last floor, or none if that is not known any more.
   std::optional<kv::Sequence> CloseFullSession(const WriteIdentity& identity);
@@ -314,7 +317,8 @@ class Engine {
   kv::Sequence FloorOf(const WriteIdentity& identity) const;
   void DropSessions();
   void ReleaseIdentity(const OperationPtr& operation);
-  void PumpWaiting(raft::GroupId group);
+  void PumpWaiting(SessionKey key);
+  void Identify(const OperationPtr& write, Session* session);
   void Wait(const OperationPtr& operation, Session* session);
   void StopWaiting(const OperationPtr& operation);
   // It waits only because earlier writes are in flight to a connected server.
@@ -361,7 +365,7 @@ class Engine {
   uint64_t next_tag_ = 1;
   absl::flat_hash_map<uint64_t, Attempt> attempts_;
   std::vector<NodeQueue> queues_;
-  absl::flat_hash_map<raft::GroupId, std::unique_ptr<Session>> sessions_;
+  std::map<SessionKey, Session> sessions_;
   TimerWheel<Operation> timers_{&Operation::hook};
   uint64_t wanted_epoch_ = 0;
   bool map_wanted_ = false;

@@ -103,6 +103,7 @@ void Engine::OnConnected(NodeIndex node) {
 void Engine::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch, Instant now) {
   now_ = now;
+  QueueOf(node).silent_since = kNever;
   if (map_epoch > router_.epoch()) WantMap(map_epoch, node);
   if (effects_.done.empty()) effects_.done.reserve(answers.size());
   for (kv::Result& answer : answers) OnAnswer(node, std::move(answer));
@@ -146,7 +147,7 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
     const bool given = operation->IsCallersSession();
     if (!given) ReleaseIdentity(operation);
     OnRefused(operation, node, identity, std::move(answer));
-    if (!given) PumpWaiting(identity.group);
+    if (!given) PumpWaiting(identity.key());
     return;
   }
   // The session gives a rejection by the stored value to all other attempts.
@@ -178,9 +179,9 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
   if (operation->for_engine) {
     Finish(operation, {});
     if (answer.session != 0) {
-      SessionOpened(request.group, answer.session);
+      SessionOpened(operation->session_key(), answer.session);
     } else {
-      SessionFailed(request.group, kv::Code::kInternal,
+      SessionFailed(operation->session_key(), kv::Code::kInternal,
                     "the server's response contains no session");
     }
     return;
@@ -257,7 +258,7 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
   kv::Code code = answer.code;
   if (operation->for_engine) {
     Finish(operation, {});
-    SessionFailed(operation->request.group, code, operation->last_problem);
+    SessionFailed(operation->session_key(), code, operation->last_problem);
     return;
   }
   // A rejection by the stored value is the session's answer to all attempts.
@@ -430,15 +431,10 @@ void Engine::FollowMap() {
     again.push_back(operation);
   }
   // Those that wait for a session, in the order of the groups.
-  std::vector<raft::GroupId> groups;
-  for (const auto& [group, session] : sessions_) {
-    if (session->has_waiting()) groups.push_back(group);
-  }
-  std::sort(groups.begin(), groups.end());
-  for (const raft::GroupId group : groups) {
-    for (const auto& waiting : sessions_.at(group)->waiting) {
+  for (const auto& [key, session] : sessions_) {
+    for (const auto& waiting : session.waiting) {
       for (const OperationPtr& write : waiting) {
-        if (router_.GroupOf(write->slot) != group) again.push_back(write);
+        if (router_.GroupOf(write->slot) != key.group) again.push_back(write);
       }
     }
   }

@@ -1,9 +1,7 @@
-// The engine's sessions: one per group, opened by the first write, its
+// The engine's sessions: one per SessionKey, opened by the first write, its
 // numbers given to writes in the order in which they came, except that small
 // writes overtake large ones.
-#include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "client/engine.h"
 #include "raft/probe.h"
@@ -37,14 +35,11 @@ void Engine::BeginWrite(const OperationPtr& operation) {
     Send(operation);
     return;
   }
-  std::unique_ptr<Session>& slot = sessions_[operation->group];
-  if (slot == nullptr) slot = std::make_unique<Session>();
-  Session* session = slot.get();
+  Session* session = &sessions_[operation->session_key()];
   const uint32_t large_bytes = LargeBytesOf(*operation);
   if (session->waiting[LaneOf(*operation)].empty() &&
       session->tracker.CanBegin(large_bytes)) {
-    operation->identity = {operation->group, session->tracker.session(),
-                           session->tracker.Begin(large_bytes)};
+    Identify(operation, session);
     Send(operation);
     return;
   }
@@ -52,7 +47,13 @@ void Engine::BeginWrite(const OperationPtr& operation) {
     KV739_PROBE(client_large_write_waits);
   }
   Wait(operation, session);
-  if (!session->tracker.is_open()) OpenSession(operation->group);
+  if (!session->tracker.is_open()) OpenSession(operation->session_key());
+}
+
+void Engine::Identify(const OperationPtr& write, Session* session) {
+  write->identity = {write->group, session->tracker.session(),
+                     session->tracker.Begin(LargeBytesOf(*write)),
+                     write->session_key().of_batches};
 }
 
 void Engine::Wait(const OperationPtr& operation, Session* session) {
@@ -66,28 +67,29 @@ void Engine::Wait(const OperationPtr& operation, Session* session) {
 
 void Engine::StopWaiting(const OperationPtr& operation) {
   if (operation->phase != Phase::kWaiting) return;
-  sessions_.at(operation->group)
-      ->waiting[LaneOf(*operation)]
+  sessions_.at(operation->session_key())
+      .waiting[LaneOf(*operation)]
       .erase(operation->waiting);
 }
 
 bool Engine::WaitsForWindow(const Operation& operation) {
   if (operation.phase != Phase::kWaiting ||
-      !sessions_.at(operation.group)->tracker.is_open()) {
+      !sessions_.at(operation.session_key()).tracker.is_open()) {
     return false;
   }
   const std::optional<NodeIndex> node = router_.Target(operation.group);
   return node && QueueOf(*node).connected;
 }
 
-void Engine::OpenSession(raft::GroupId group) {
-  Session& session = *sessions_.at(group);
+void Engine::OpenSession(SessionKey key) {
+  Session& session = sessions_.at(key);
   if (session.opening != nullptr) return;
   kv::Request request;
   request.action = kv::Action::kOpenSession;
-  request.group = group;
+  request.group = key.group;
   session.opening = std::make_shared<Operation>(std::move(request));
   session.opening->for_engine = true;
+  session.opening->opens_for_batches = key.of_batches;
   // Begin() may end it at once.
   const OperationPtr opening = session.opening;
   Begin(opening);
@@ -95,24 +97,24 @@ void Engine::OpenSession(raft::GroupId group) {
 
 // Nobody waits for the session that `operation` tries to open: lets it be.
 bool Engine::AbandonOpening(const OperationPtr& operation) {
-  Session& session = *sessions_.at(operation->request.group);
+  Session& session = sessions_.at(operation->session_key());
   if (session.has_waiting()) return false;
   session.opening = nullptr;
   Finish(operation, {});
   return true;
 }
 
-void Engine::SessionOpened(raft::GroupId group, kv::SessionId id) {
-  Session& session = *sessions_.at(group);
+void Engine::SessionOpened(SessionKey key, kv::SessionId id) {
+  Session& session = sessions_.at(key);
   session.opening = nullptr;
   session.tracker.Open(id);
-  PumpWaiting(group);
+  PumpWaiting(key);
 }
 
 // The group refuses to open one: whoever waits for it learns why.
-void Engine::SessionFailed(raft::GroupId group, kv::Code code,
+void Engine::SessionFailed(SessionKey key, kv::Code code,
                            const std::string& message) {
-  Session& session = *sessions_.at(group);
+  Session& session = sessions_.at(key);
   session.opening = nullptr;
   for (std::list<OperationPtr>& waiting : session.waiting) {
     while (!waiting.empty()) {
@@ -124,13 +126,13 @@ void Engine::SessionFailed(raft::GroupId group, kv::Code code,
 
 // The group does not know the session any more.
 void Engine::SessionLost(const WriteIdentity& identity) {
-  Session& session = *sessions_.at(identity.group);
+  Session& session = sessions_.at(identity.key());
   if (session.tracker.session() == identity.session) session.tracker.Close();
 }
 
 std::optional<kv::Sequence> Engine::CloseFullSession(
     const WriteIdentity& identity) {
-  Session& session = *sessions_.at(identity.group);
+  Session& session = sessions_.at(identity.key());
   if (session.tracker.session() == identity.session) {
     session.full.Add(identity.session, session.tracker.Floor());
     session.tracker.Close();
@@ -139,7 +141,7 @@ std::optional<kv::Sequence> Engine::CloseFullSession(
 }
 
 kv::Sequence Engine::FloorOf(const WriteIdentity& identity) const {
-  const Session& session = *sessions_.at(identity.group);
+  const Session& session = sessions_.at(identity.key());
   if (session.tracker.session() == identity.session) {
     return session.tracker.Floor();
   }
@@ -149,27 +151,24 @@ kv::Sequence Engine::FloorOf(const WriteIdentity& identity) const {
 
 // Writes that wait for a full window get a new session, in the groups' order.
 void Engine::DropSessions() {
-  std::vector<raft::GroupId> groups;
-  for (const auto& [group, session] : sessions_) {
-    session->tracker.Close();
-    session->full = {};
-    groups.push_back(group);
+  for (auto& [key, session] : sessions_) {
+    session.tracker.Close();
+    session.full = {};
   }
-  std::sort(groups.begin(), groups.end());
-  for (const raft::GroupId group : groups) PumpWaiting(group);
+  for (const auto& [key, session] : sessions_) PumpWaiting(key);
 }
 
 // The write will not be sent again under its identity.
 void Engine::ReleaseIdentity(const OperationPtr& operation) {
   const WriteIdentity identity = std::exchange(operation->identity, {});
   if (operation->IsCallersSession()) return;
-  auto it = sessions_.find(identity.group);
+  auto it = sessions_.find(identity.key());
   if (identity.session == 0 || it == sessions_.end()) return;
-  it->second->tracker.End(identity.session, identity.sequence);
+  it->second.tracker.End(identity.session, identity.sequence);
 }
 
-void Engine::PumpWaiting(raft::GroupId group) {
-  Session& session = *sessions_.at(group);
+void Engine::PumpWaiting(SessionKey key) {
+  Session& session = sessions_.at(key);
   if (closed_) return;
   // Large writes first: small ones could otherwise take every free sequence.
   for (std::list<OperationPtr>& waiting : session.waiting) {
@@ -185,18 +184,17 @@ void Engine::PumpWaiting(raft::GroupId group) {
       waiting.pop_front();
       operation->phase = Phase::kNew;
       if (const raft::GroupId owner = router_.GroupOf(operation->slot);
-          owner != group) {
+          owner != key.group) {
         operation->group = owner;
         BeginWrite(operation);
         continue;
       }
-      operation->identity = {group, session.tracker.session(),
-                             session.tracker.Begin(LargeBytesOf(*operation))};
+      Identify(operation, &session);
       Send(operation);
     }
   }
   if (session.has_waiting() && !session.tracker.is_open()) {
-    OpenSession(group);
+    OpenSession(key);
   }
 }
 

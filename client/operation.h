@@ -23,11 +23,24 @@
 
 namespace kv739::client {
 
+// One of the engine's sessions. Redis batches have their own: a batch waits for
+// its commit, which the same engine may send, and which must not queue behind
+// it.
+struct SessionKey {
+  raft::GroupId group;
+  bool of_batches = false;
+
+  auto operator<=>(const SessionKey&) const = default;
+};
+
 // Identity of a write (proto WriteId); session 0: none yet.
 struct WriteIdentity {
   raft::GroupId group;
   kv::SessionId session = 0;
   kv::Sequence sequence = 0;
+  bool of_batches = false;
+
+  SessionKey key() const { return {group, of_batches}; }
 };
 
 // The KV739_E_ code of an error.
@@ -95,6 +108,10 @@ class Operation {
   // The rest is the engine's, under its owner's lock.
   enum class Phase { kNew, kWaiting, kTrying, kBackoff, kDone };
 
+  SessionKey session_key() const {
+    return {group, opens_for_batches || request.IsRedisBatch()};
+  }
+
   kv::Request own_request;
   size_t prefix_bytes = 0;    // that were added to its keys
   ReadToken::Mark mark = 0;   // of a session read
@@ -106,6 +123,7 @@ class Operation {
   bool is_part = false;
   std::shared_ptr<Operation> whole;
   bool for_engine = false;  // opens one of the engine's own sessions
+  bool opens_for_batches = false;
   Phase phase = Phase::kNew;
   Instant connect_by = kNever;  // its end while no server was ever connected
   kv::Slot slot = 0;

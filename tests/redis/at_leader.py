@@ -52,6 +52,13 @@ class AtLeader(fixture.Case):
         self.assertEqual(client.call("LTRIM", "long", -2, -1), resp.OK)  # in parts
         self.assertEqual(client.call("LRANGE", "long", 0, -1), [b"49998", b"49999"])
 
+    def test_a_large_commit_does_not_wait_for_its_own_batch(self):
+        self.start()
+        script = "for n = 1, 9 do redis.call('set', 'k' .. n, string.rep('x', 1024000)) end"
+        client = self.connect(self.leader)
+        self.assertEqual(client.call("EVAL", script + " return 1", 1, "k1", "a" * 9000), 1)
+        self.assertEqual(client.call("STRLEN", "k9"), 1024000)
+
     def restart_follower(self, redis):
         self.cluster.kill(self.follower)
         self.cluster.settings.write_text(servers.SMALL_STORAGE + redis)

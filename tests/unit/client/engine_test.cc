@@ -47,6 +47,15 @@ class EngineTest : public ::testing::Test {
                                  Instant timeout = 5 * kSecond) {
     return Submit(label::kPut, key, timeout);
   }
+  std::shared_ptr<Operation> SubmitBytes(kv::Action action, size_t bytes,
+                                         Instant timeout = 5 * kSecond) {
+    kv::Request request{{action, "k"}};
+    request.value.resize(bytes);
+    auto operation = std::make_shared<Operation>(std::move(request));
+    operation->deadline = now_ + timeout;
+    EXPECT_EQ(engine_.Submit(operation, now_), KV739_OK);
+    return operation;
+  }
 
   // What the engine sends now, oldest first.
   std::vector<Sent> Take() {
@@ -414,17 +423,61 @@ TEST_F(EngineTest, ASilentMemberIsLeftButItsLateAnswerCounts) {
 
 TEST_F(EngineTest, ALargeRequestIsResentLater) {
   engine_.OnConnected(0);
-  kv::Request request{{kv::Action::kPut, "k"}};
-  request.value.resize(4 << 20);
-  const auto put = std::make_shared<Operation>(std::move(request));
-  put->deadline = now_ + 5 * kSecond;
-  ASSERT_EQ(engine_.Submit(put, now_), KV739_OK);
+  SubmitBytes(kv::Action::kPut, 4 << 20, 10 * kSecond);
   OpenSession();
   const Sent first = TakeOne();
   Advance(2 * kFirstTryTimeout);
   EXPECT_TRUE(Take().empty());
   Advance(kFirstTryTimeout + 10 * kMillisecond);
   EXPECT_NE(TakeOne().node, first.node);
+}
+
+TEST_F(EngineTest, ALargeRequestIsResentBeforeItsDeadline) {
+  engine_.OnConnected(0);
+  SubmitBytes(kv::Action::kPut, 4 << 20, 2 * kSecond);
+  OpenSession();
+  const Sent first = TakeOne();
+  Advance(kFirstTryTimeout + 10 * kMillisecond);
+  EXPECT_NE(TakeOne().node, first.node);
+}
+
+TEST_F(EngineTest, RequestsWithShortTimeoutsLeaveOnlyASilentMember) {
+  const auto expire = [this] {
+    Submit(label::kGet, "k", kFirstTryTimeout * 2 / 5);
+    const Sent sent = TakeOne();
+    Advance(kFirstTryTimeout * 2 / 5 + 10 * kMillisecond);
+    return sent;
+  };
+  const NodeIndex slow = expire().node;
+  for (int i = 0; i < 5; ++i) {
+    const Sent sent = expire();
+    EXPECT_EQ(sent.node, slow);
+    Deliver(sent, Ok(sent));  // too late
+  }
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(expire().node, slow);
+  EXPECT_NE(expire().node, slow);
+}
+
+// The server that runs a batch may be the one whose client has sent it.
+TEST_F(EngineTest, ARedisBatchDoesNotHoldUpItsCommit) {
+  const auto batch = SubmitBytes(kv::Action::kRedisBatch, 1 << 20);
+  OpenSession(100);
+  const Sent sent = TakeOne();
+  SubmitBytes(kv::Action::kPut, kSessionLargeBytes);
+  OpenSession(101);
+  Sent write = TakeOne();
+  for (uint64_t i = 0; i < kSessionSpan; ++i) {
+    Deliver(write, Ok(write));
+    Put();
+    write = TakeOne();
+    ASSERT_EQ(write.out.identity.session, 101u);
+  }
+  Deliver(sent, Ok(sent));
+  EXPECT_TRUE(IsDone(batch));
+  SubmitBytes(kv::Action::kRedisBatch, 1);
+  const Outgoing next = TakeOne().out;
+  EXPECT_EQ(next.identity.session, 100u);
+  EXPECT_EQ(next.floor, 2u);
 }
 
 TEST_F(EngineTest, ALateRejectionByTheStoredValueCounts) {
