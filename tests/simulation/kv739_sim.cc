@@ -29,6 +29,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -308,8 +309,9 @@ std::string Again(const Options& options) {
 void Tell(const Options& options, const Result& result) {
   printf("seed %llu broke at %.3f s: %s\n  %s\n  again: %s --trace\n",
          static_cast<unsigned long long>(options.seed),
-         static_cast<double>(result.nanos) / 1e9, result.failure.c_str(),
-         result.profile.c_str(), Again(options).c_str());
+         static_cast<double>(result.nanos) / 1e9,
+         absl::CEscape(result.failure).c_str(), result.profile.c_str(),
+         Again(options).c_str());
   if (!options.trace) {
     // The newest ones tell most.
     std::vector<std::string> lines = absl::StrSplit(result.last, '\n');

@@ -246,7 +246,7 @@ void Restores::CheckTimesToLive(const kv::Transaction& transaction) {
     const kv::Millis left = *found->second.time_left;
     const kv::Millis ttl = step.options.Get(kv::Option::kTtl);
     const uint64_t date = job_->DateOf(found->second);
-    if (program_.WallMillis() + ttl < date ||
+    if ((ttl < kv::kMaxTtl && program_.WallMillis() + ttl < date) ||
         (ttl > 1 && job_->began_unix_ms + ttl > date)) {
       Fail(absl::StrCat("P24 ", step.key, " had ", left, " ms left, and gets ",
                         ttl));
