@@ -132,6 +132,23 @@ class AtLeader(fixture.Case):
             self.assertEqual(pusher.call("RPUSH", "k", 1), 1)
             self.assertLess(sum(run.done() for run in runs), 6)
 
+    def test_slow_scripts_on_one_key_take_turns_beyond_the_timeout(self):
+        self.start(redis="redis: {timeout_ms: 3000, script_timeout_ms: 400}\n")
+        clients = [self.connect(n % 5) for n in range(12)]
+        writer = self.connect(self.follower)
+
+        def run(client):
+            return [client.call("EVAL", "redis.call('incr', KEYS[1]) while true do end", 1, "k")
+                    for _ in range(2)]
+
+        with ThreadPoolExecutor(len(clients)) as pool:
+            runs = [pool.submit(run, client) for client in clients]
+            while not all(one.done() for one in runs):
+                self.assertEqual(writer.call("SET", "k", 1), resp.OK)
+        for one in runs:
+            for reply in one.result():
+                self.assertIn("exceeded the time limit", reply.text)
+
     def test_a_job_that_waits_for_a_lost_group_fails_alone(self):
         self.start(10, "redis: {timeout_ms: 4000, script_timeout_ms: 10000}\n")
         keys = {json.loads(self.cluster.kv739("--json", "ring", key).stdout)["group"]: key

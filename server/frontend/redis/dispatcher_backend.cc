@@ -67,7 +67,14 @@ void DispatcherBackend::ReadHere(const server::Sender& sender,
     if (!IsOutage(result) || MonotonicTime() >= end) {
       return done(std::move(result));
     }
-    Execute(sender, std::move(request), end - MonotonicTime(), std::move(done));
+    Execute(
+        sender, std::move(request), end - MonotonicTime(),
+        [first = std::move(result),
+         done = std::move(done)](kv::Result retried) mutable {
+          // A retry with little time left cannot name the cause.
+          const bool names_cause = first.code == kv::Code::kOverloaded;
+          done(std::move(names_cause && IsOutage(retried) ? first : retried));
+        });
   };
 }
 

@@ -74,6 +74,10 @@ struct Executor::Batch {
   bool may_defer = true;
   absl::string_view obstacle = "it could not be executed";  // for a timeout
   std::shared_ptr<Turn> turn;
+  // At the leader, scripts on the same keys wait here and not in the lock
+  // queue. So their time can be added to the deadlines, and a write waits for
+  // only one.
+  std::shared_ptr<Turn> script_turn;
   bool may_forward = true;
   bool was_forwarded = false;
 

@@ -108,11 +108,15 @@ void Executor::Evaluate(BatchPtr batch) {
     batch->reservation->KeepAlive();
   }
   pool_->Post([this, batch = std::move(batch)](ScriptRunner& runner) mutable {
-    const bool late = backend_->MonotonicTime() >= batch->deadline();
+    const absl::Duration began = backend_->MonotonicTime();
+    const bool late = began >= batch->deadline();
     if (!late) RunScripts(*batch, runner);
-    backend_->Post([this, late, batch = std::move(batch)]() mutable {
+    backend_->Post([this, began, late, batch = std::move(batch)]() mutable {
       if (late) return Start(std::move(batch));
-      if (!batch->interruption) return OnEvaluated(std::move(batch));
+      if (!batch->interruption) {
+        AddScriptTime(*batch, backend_->MonotonicTime() - began);
+        return OnEvaluated(std::move(batch));
+      }
       FetchedKeys failed = *std::exchange(batch->interruption, {});
       OnFetched(std::move(batch), std::move(failed));
     });
@@ -143,6 +147,14 @@ void Executor::RunScripts(Batch& batch, ScriptRunner& runner) {
   };
   batch.evaluation = EvaluateScripts(batch.current(), &batch.pass,
                                      batch.fetched, runner, services_, load);
+}
+
+void Executor::AddScriptTime(Batch& batch, absl::Duration time) {
+  if (batch.script_turn == nullptr || batch.conflicts >= kFewConflicts) return;
+  for (Job& job : batch.jobs) job.deadline += time;
+  for (std::vector<Job>& jobs : batch.script_turn->waiting) {
+    for (Job& job : jobs) job.deadline += time;
+  }
 }
 
 // The budget learns of these bytes only after the pass.
@@ -223,10 +235,16 @@ void Executor::Fetch(BatchPtr batch) {
   }
   if (batch->fetched.empty() && batch->MayWrite()) {
     const std::optional<std::string> lane = LaneOf(*batch, keys);
-    if (!(lane ? TakeLane(*batch, *lane) : TakeTurn(*batch, "", keys))) {
+    if (!(lane ? TakeLane(*batch, *lane)
+               : TakeTurn(*batch, &batch->turn, "", keys))) {
       return budget_.Release(&batch->memory);
     }
     if (lane && !batch->is_remote()) return Forward(std::move(batch));
+    if (lane && HasScript(batch->current()) &&
+        !TakeTurn(*batch, &batch->script_turn, "scripts " + *lane, keys)) {
+      budget_.Release(&batch->memory);
+      return EndTurn(*batch->turn);
+    }
   }
   if (MayGuess(*batch)) {
     batch->workspace.reset();
@@ -242,11 +260,12 @@ void Executor::Fetch(BatchPtr batch) {
        });
 }
 
-bool Executor::TakeTurn(Batch& batch, absl::string_view scope,
+bool Executor::TakeTurn(Batch& batch, std::shared_ptr<Turn>* held,
+                        absl::string_view scope,
                         const std::vector<std::string>& keys) {
   QueueKey wanted(absl::StrCat(scope, ":", CredentialsOf(*batch.identity())),
                   "");
-  if (batch.turn == nullptr) {
+  if (*held == nullptr) {
     for (const std::string& key : keys) {
       wanted.second = key;
       const auto other = turns_.find(wanted);
@@ -260,19 +279,19 @@ bool Executor::TakeTurn(Batch& batch, absl::string_view scope,
       }
       return false;
     }
-    batch.turn = std::make_shared<Turn>();
+    *held = std::make_shared<Turn>();
   }
   for (const std::string& key : keys) {
     wanted.second = key;
-    if (turns_.emplace(wanted, batch.turn.get()).second) {
-      batch.turn->keys.push_back(wanted);
+    if (turns_.emplace(wanted, held->get()).second) {
+      (*held)->keys.push_back(wanted);
     }
   }
   return true;
 }
 
 bool Executor::TakeLane(Batch& batch, absl::string_view lane) {
-  if (!TakeTurn(batch, lane, {""})) return false;
+  if (!TakeTurn(batch, &batch.turn, lane, {""})) return false;
   backend_->After(kLongestGathering, [this, weak = std::weak_ptr(batch.turn)] {
     if (const std::shared_ptr<Turn> turn = weak.lock()) EndTurn(*turn);
   });
@@ -624,7 +643,12 @@ void Executor::Continue(BatchPtr batch,
   if (batch->reservation) batch->reservation->Release();
   const size_t expected =
       owners.size() + (batch->turn ? batch->turn->waiting.size() : 0);
-  if (!batch->jobs.empty()) {
+  if (batch->script_turn) {
+    if (!batch->jobs.empty()) {
+      batch->script_turn->waiting.push_front(std::move(batch->jobs));
+    }
+    EndTurn(*batch->script_turn);
+  } else if (!batch->jobs.empty()) {
     auto rest = std::make_unique<Batch>(
         std::move(batch->jobs),
         batch->halved ? batch->count : 2 * batch->count);

@@ -69,12 +69,13 @@ class Executor {
   void OnEvaluated(BatchPtr batch);
   void Abort(BatchPtr batch);
   void RunScripts(Batch& batch, ScriptRunner& runner);
+  static void AddScriptTime(Batch& batch, absl::Duration time);
   bool ReadHere(Batch& batch, const std::vector<std::string>& keys,
                 ScriptRunner& runner);
   void Fetch(BatchPtr batch);
   // False: its jobs wait for another batch.
-  bool TakeTurn(Batch& batch, absl::string_view scope,
-                const std::vector<std::string>& keys);
+  bool TakeTurn(Batch& batch, std::shared_ptr<Turn>* held,
+                absl::string_view scope, const std::vector<std::string>& keys);
   // The same for all batches of a group, but for a limited time.
   bool TakeLane(Batch& batch, absl::string_view lane);
   void Read(Batch& batch, std::vector<std::string> keys, bool may_wait,

@@ -129,6 +129,7 @@ void Executor::SplitByOwner(BatchPtr batch) {
     auto alone = std::make_unique<Batch>(std::vector<Job>(
         std::make_move_iterator(first), std::make_move_iterator(end)));
     alone->turn = std::make_shared<Turn>();  // so it waits for no other
+    alone->script_turn = std::make_shared<Turn>();
     alone->obstacle = "a group with one of its keys did not respond";
     Start(std::move(alone));
     first = end;
