@@ -130,7 +130,7 @@ void Engine::Begin(const OperationPtr& operation) {
   operation->backoff = kFirstBackoff;
   operation->try_timeout = kFirstTryTimeout;
   if (request.IsRedisBatch()) [[unlikely]] {
-    // In time to hear that it is still running.
+    // In time to find another leader.
     operation->try_timeout = std::clamp((operation->deadline - now_) / 2,
                                         kFirstBackoff, kFirstTryTimeout);
   }
@@ -206,7 +206,9 @@ void Engine::Send(const OperationPtr& operation) {
   attempts_.emplace(tag, Attempt{operation, *node, operation->identity, false});
   operation->attempts.push_back(tag);
   operation->phase = Phase::kTrying;
-  operation->next_step = now_ + Patience(*operation);
+  operation->probes = operation->request.IsRedisBatch() && !InDoubt(*operation);
+  operation->next_step =
+      now_ + Patience(*operation) / (operation->probes ? 3 : 1);
   ArmNext(operation);
   NodeQueue& queue = QueueOf(*node);
   queue.tags.push_back(tag);
@@ -288,6 +290,7 @@ void Engine::OnTimer(const OperationPtr& operation) {
     return;
   }
   if (operation->phase != Phase::kTrying) return;
+  if (std::exchange(operation->probes, false)) return Probe(operation);
   // Silence. What is still queued will not be sent any more.
   const uint64_t tag = operation->attempts.back();
   const Attempt& attempt = attempts_.at(tag);
@@ -303,6 +306,14 @@ void Engine::OnTimer(const OperationPtr& operation) {
         std::min(operation->try_timeout * 2, kLastTryTimeout);
   }
   Send(operation);
+}
+
+// A slow batch is no reason to leave its server, which answers a retry at once.
+void Engine::Probe(const OperationPtr& batch) {
+  if (InDoubt(*batch)) Send(batch);
+  if (batch->phase != Phase::kTrying) return;
+  batch->next_step = now_ + Patience(*batch) * 2 / 3;
+  ArmNext(batch);
 }
 
 void Engine::LeaveSilent(raft::GroupId group, NodeIndex node) {

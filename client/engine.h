@@ -279,6 +279,7 @@ class Engine {
   // How long a try may stay without an answer.
   Instant Patience(const Operation& operation) const;
   void OnTimer(const OperationPtr& operation);
+  void Probe(const OperationPtr& batch);
   void LeaveSilent(raft::GroupId group, NodeIndex node);
 
   // Attempts (engine.cc).

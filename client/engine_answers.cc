@@ -237,10 +237,11 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
       return;
     case kv::Code::kOverloaded:
     case kv::Code::kUnknown:
-      // The server that runs it enforces its own limits.
+      // The server that runs it enforces its own limits. If that server hangs
+      // next, there must be time to ask its successor.
       if (answer.message == kv::kBatchIsRunning && InDoubt(*operation)) {
         operation->deadline =
-            std::max(operation->deadline, now_ + kFirstTryTimeout);
+            std::max(operation->deadline, now_ + 2 * kFirstTryTimeout);
       }
       operation->free_tries = 0;
       operation->free_hops = 0;

@@ -458,6 +458,28 @@ TEST_F(EngineTest, RequestsWithShortTimeoutsLeaveOnlyASilentMember) {
   EXPECT_NE(expire().node, slow);
 }
 
+TEST_F(EngineTest, ASlowRedisBatchStaysWithItsServerUntilThatHangs) {
+  engine_.OnConnected(0);
+  const auto batch =
+      SubmitBytes(kv::Action::kRedisBatch, 1, 1800 * kMillisecond);
+  OpenSession();
+  const Sent first = TakeOne();
+  for (int i = 0; i < 10; ++i) {
+    Advance(310 * kMillisecond);
+    const Sent retry = TakeOne();
+    ASSERT_EQ(retry.node, first.node);
+    EXPECT_TRUE(retry.out.settles);
+    kv::Result running = Refuse(retry, kv::Code::kOverloaded);
+    running.message = kv::kBatchIsRunning;
+    Deliver(retry, running);
+  }
+  Advance(310 * kMillisecond);
+  EXPECT_EQ(TakeOne().node, first.node);
+  Advance(kFirstTryTimeout);
+  EXPECT_NE(TakeOne().node, first.node);
+  EXPECT_FALSE(IsDone(batch));
+}
+
 // The server that runs a batch may be the one whose client has sent it.
 TEST_F(EngineTest, ARedisBatchDoesNotHoldUpItsCommit) {
   const auto batch = SubmitBytes(kv::Action::kRedisBatch, 1 << 20);

@@ -81,6 +81,10 @@ void Executor::OnForwarded(BatchPtr batch, const kv::Result& result) {
   if (result.value.empty()) {
     KV739_PROBE(redis_batch_is_settled_as_not_run);
     batch->obstacle = "its keys or their leader kept changing";
+    // Scripts at the leader may have used up its time.
+    if (batch->conflicts++ == 0) {
+      batch->ExtendDeadline(backend_->MonotonicTime() + options_.timeout / 2);
+    }
     return Start(std::move(batch));
   }
   std::optional<BatchOutcome> outcome =
