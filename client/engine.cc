@@ -213,9 +213,6 @@ void Engine::Send(const OperationPtr& operation) {
   NodeQueue& queue = QueueOf(*node);
   queue.tags.push_back(tag);
   ++queue.alive;
-  if (operation->request.wait_ms == 0) {
-    queue.silent_since = std::min(queue.silent_since, now_);
-  }
   Announce(*node);
   if (std::exchange(has_sent_, true) || !NeedsLeader(*operation)) return;
   for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
@@ -271,12 +268,6 @@ void Engine::ArmNext(const OperationPtr& operation) {
 
 void Engine::OnTimer(const OperationPtr& operation) {
   if (now_ >= EndOf(*operation)) {
-    if (operation->phase == Phase::kTrying) {
-      const NodeIndex node = attempts_.at(operation->attempts.back()).node;
-      if (QueueOf(node).silent_since <= now_ - kFirstTryTimeout) {
-        LeaveSilent(operation->group, node);
-      }
-    }
     FinishAtDeadline(operation);
     return;
   }
@@ -300,7 +291,9 @@ void Engine::OnTimer(const OperationPtr& operation) {
       absl::StrCat(router_.AddressOf(node),
                    attempt.sent ? " is not responding" : " cannot be reached"));
   if (!attempt.sent) DropAttempt(tag, true);
-  LeaveSilent(operation->group, node);
+  router_.Failed(operation->group, node);
+  Shun(node);
+  DoubtMap();
   if (connected_) {
     operation->try_timeout =
         std::min(operation->try_timeout * 2, kLastTryTimeout);
@@ -314,12 +307,6 @@ void Engine::Probe(const OperationPtr& batch) {
   if (batch->phase != Phase::kTrying) return;
   batch->next_step = now_ + Patience(*batch) * 2 / 3;
   ArmNext(batch);
-}
-
-void Engine::LeaveSilent(raft::GroupId group, NodeIndex node) {
-  router_.Failed(group, node);
-  Shun(node);
-  DoubtMap();
 }
 
 void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
@@ -609,7 +596,6 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
                                         why));
   }
   lost.connected = false;
-  lost.silent_since = kNever;
   lost.rejection.clear();
   Shun(node);
   std::vector<uint64_t> broken;

@@ -28,8 +28,7 @@ unknown = failure(lambda: client.put("outage", "", timeout=1))
 assert isinstance(unknown, kv739.OutcomeUnknown), unknown
 assert unknown.maybe_applied and unknown.retryable
 late = failure(lambda: client.get("outage", timeout=0.2))
-# The client has left the silent leader, and may have no connection to the next server.
-assert isinstance(late, (kv739.Timeout, kv739.Unavailable)), late
+assert isinstance(late, kv739.Timeout), late
 assert late.retryable and not late.maybe_applied
 
 # A holder notices the loss without a server, and a dead watch does not look like a quiet one.
