@@ -213,6 +213,9 @@ void Engine::Send(const OperationPtr& operation) {
   NodeQueue& queue = QueueOf(*node);
   queue.tags.push_back(tag);
   ++queue.alive;
+  if (operation->request.wait_ms == 0) {
+    queue.silent_since = std::min(queue.silent_since, now_);
+  }
   Announce(*node);
   if (std::exchange(has_sent_, true) || !NeedsLeader(*operation)) return;
   for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
@@ -268,6 +271,14 @@ void Engine::ArmNext(const OperationPtr& operation) {
 
 void Engine::OnTimer(const OperationPtr& operation) {
   if (now_ >= EndOf(*operation)) {
+    if (operation->phase == Phase::kTrying) {
+      const NodeIndex node = attempts_.at(operation->attempts.back()).node;
+      NodeQueue& queue = QueueOf(node);
+      if (queue.silent_since <= now_ - kFirstTryTimeout) {
+        queue.hangs = queue.connected;
+        LeaveSilent(operation->group, node);
+      }
+    }
     FinishAtDeadline(operation);
     return;
   }
@@ -291,9 +302,7 @@ void Engine::OnTimer(const OperationPtr& operation) {
       absl::StrCat(router_.AddressOf(node),
                    attempt.sent ? " is not responding" : " cannot be reached"));
   if (!attempt.sent) DropAttempt(tag, true);
-  router_.Failed(operation->group, node);
-  Shun(node);
-  DoubtMap();
+  LeaveSilent(operation->group, node);
   if (connected_) {
     operation->try_timeout =
         std::min(operation->try_timeout * 2, kLastTryTimeout);
@@ -307,6 +316,12 @@ void Engine::Probe(const OperationPtr& batch) {
   if (batch->phase != Phase::kTrying) return;
   batch->next_step = now_ + Patience(*batch) * 2 / 3;
   ArmNext(batch);
+}
+
+void Engine::LeaveSilent(raft::GroupId group, NodeIndex node) {
+  router_.Failed(group, node);
+  Shun(node);
+  DoubtMap();
 }
 
 void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
@@ -445,7 +460,11 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
     FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
     return;
   }
-  const bool reached = tried->answered || tried->doubt > 0;
+  bool reached = tried->answered || tried->doubt > 0;
+  // Leaving a server that hangs does not turn timeouts into another error.
+  for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
+    reached |= QueueOf(*router_.Member(operation->group, n)).hangs;
+  }
   FinishFailed(
       operation, reached ? kv::Code::kTimeout : kv::Code::kUnavailable,
       absl::StrCat(reached ? "deadline exceeded, nothing took effect"
@@ -596,6 +615,8 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
                                         why));
   }
   lost.connected = false;
+  lost.silent_since = kNever;
+  lost.hangs = false;
   lost.rejection.clear();
   Shun(node);
   std::vector<uint64_t> broken;

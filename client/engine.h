@@ -29,7 +29,8 @@
 // each pause, otherwise after a pause of kFirstBackoff doubling to
 // kLastBackoff, less up to half by lot. A member that stays silent for
 // kFirstTryTimeout (doubling to kLastTryTimeout, and longer for a request of
-// 1 MiB or more) is left too; its late answer still counts.
+// 1 MiB or more) is left too; its late answer still counts. If requests end
+// sooner, the member's silence is counted across them.
 //
 // A cluster that is created again has another generation. The engine then takes
 // its map and drops the sessions. The new cluster knows none of them, so writes
@@ -223,9 +224,11 @@ class Engine {
     size_t alive = 0;
     bool announced = false;  // is in effects_.send
     bool connected = false;
-    bool lost = false;          // or could not be connected, since it was
-    Instant shunned_until = 0;  // by reads that any replica may answer
-    std::string rejection;      // of the last attempt to connect
+    bool lost = false;              // or could not be connected, since it was
+    Instant shunned_until = 0;      // by reads that any replica may answer
+    Instant silent_since = kNever;  // the first request since its last answer
+    bool hangs = false;  // connected, but left after short requests timed out
+    std::string rejection;  // of the last attempt to connect
   };
   struct Session {
     SessionTracker tracker;
@@ -278,6 +281,7 @@ class Engine {
   Instant Patience(const Operation& operation) const;
   void OnTimer(const OperationPtr& operation);
   void Probe(const OperationPtr& batch);
+  void LeaveSilent(raft::GroupId group, NodeIndex node);
 
   // Attempts (engine.cc).
   void DropAttempt(uint64_t tag, bool refused);

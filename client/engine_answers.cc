@@ -103,6 +103,9 @@ void Engine::OnConnected(NodeIndex node) {
 void Engine::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch, Instant now) {
   now_ = now;
+  NodeQueue& queue = QueueOf(node);
+  queue.silent_since = kNever;
+  queue.hangs = false;
   if (map_epoch > router_.epoch()) WantMap(map_epoch, node);
   if (effects_.done.empty()) effects_.done.reserve(answers.size());
   for (kv::Result& answer : answers) OnAnswer(node, std::move(answer));

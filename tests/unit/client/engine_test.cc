@@ -441,6 +441,38 @@ TEST_F(EngineTest, ALargeRequestIsResentBeforeItsDeadline) {
   EXPECT_NE(TakeOne().node, first.node);
 }
 
+TEST_F(EngineTest, RequestsWithShortTimeoutsLeaveOnlyASilentMember) {
+  const auto expire = [this] {
+    Submit(label::kGet, "k", kFirstTryTimeout * 2 / 5);
+    const Sent sent = TakeOne();
+    Advance(kFirstTryTimeout * 2 / 5 + 10 * kMillisecond);
+    return sent;
+  };
+  const NodeIndex slow = expire().node;
+  for (int i = 0; i < 5; ++i) {
+    const Sent sent = expire();
+    EXPECT_EQ(sent.node, slow);
+    Deliver(sent, Ok(sent));  // too late
+  }
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(expire().node, slow);
+  EXPECT_NE(expire().node, slow);
+}
+
+TEST_F(EngineTest, ShortRequestsStillTimeOutAfterLeavingAServerThatHangs) {
+  Submit(label::kGet, "k", kFirstTryTimeout);
+  const NodeIndex leader = TakeOne().node;
+  engine_.OnConnected(leader);
+  Advance(kFirstTryTimeout + 10 * kMillisecond);
+  const auto code_of_unsent = [this] {
+    const auto get = Submit(label::kGet, "k", 100 * kMillisecond);
+    Advance(110 * kMillisecond);
+    return get->code();
+  };
+  EXPECT_EQ(code_of_unsent(), KV739_E_TIMEOUT);
+  engine_.OnBroken(leader, "closed", now_);
+  EXPECT_EQ(code_of_unsent(), KV739_E_UNAVAILABLE);
+}
+
 TEST_F(EngineTest, ASlowRedisBatchStaysWithItsServerUntilThatHangs) {
   engine_.OnConnected(0);
   const auto batch =
