@@ -203,5 +203,24 @@ class Queues(unittest.TestCase):
             list(runs)
 
 
+class FullDisk(fixture.Case):
+    def test_pubsub_does_not_overlook_another_server(self) -> None:
+        self.cluster.configure(redis=True)
+        self.cluster.settings.write_text(servers.SMALL_STORAGE)
+        self.cluster.start()
+        self.cluster.kill(*range(5))
+        self.cluster.settings.write_text(
+            servers.SMALL_STORAGE.replace("}", ", disk_reserve_bytes: 1024GiB}"))
+        for server, port in zip([self.cluster.launch(n) for n in range(5)],
+                                self.cluster.redis_ports):
+            server.wait_for_redis(port)
+        subscriber, other = (
+            self.enterContext(resp.Connection(port)) for port in self.cluster.redis_ports[:2])
+        for one in (subscriber, other):
+            wait_for("a full disk", lambda: "OOM" in repr(one.call("SET", "k", 1)))
+        self.assertEqual(subscriber.call("SUBSCRIBE", "news"), [b"subscribe", b"news", 1])
+        self.assertIn("OOM", repr(other.call("PUBSUB", "NUMSUB", "news")))
+
+
 if __name__ == "__main__":
     fixture.run_tests()

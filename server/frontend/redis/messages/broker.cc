@@ -77,7 +77,7 @@ void Broker::StopWatch(const std::string& error) {
   for (Done& done : std::exchange(waiting_, {})) done(error);
 }
 
-// Subscribing works without it, for example on a full disk.
+// Subscribing works even if this write fails.
 void Broker::ShowPresence() {
   Put(kv::kPresenceId, "",
       [this, weak = std::weak_ptr(watch_)](const kv::Result& result) {
@@ -109,9 +109,10 @@ std::string Broker::PageOf(uint64_t page_id) const {
 void Broker::Put(uint64_t page_id, std::string value, Backend::Done done) {
   kv::Request put{{kv::Action::kPut, PageOf(page_id), std::move(value)}};
   put.options.Set(kv::Option::kBlind);
-  if (page_id == kv::kPresenceId)
-    put.options.Set(kv::Option::kTtl, kPresenceTtlMs);
-  put.extension = kv::Extend();
+  const bool is_presence = page_id == kv::kPresenceId;
+  if (is_presence) put.options.Set(kv::Option::kTtl, kPresenceTtlMs);
+  // On a full disk, PUBSUB must fail rather than overlook this server.
+  put.extension = kv::Extend({.only_removes = is_presence});
   backend_->Execute(sender_, std::move(put), timeout_, std::move(done));
 }
 
