@@ -38,6 +38,9 @@ class PageSource {
   virtual const std::string* FindPage(const std::string& key) = 0;
   // True if the pages that were asked for are now at hand.
   virtual bool AwaitPages() { return false; }
+  // Counts work, as about the bytes that could be read in its time. False if
+  // the caller has given up: reads then end as if a page were missing.
+  virtual bool CountWork(size_t /*bytes*/) { return true; }
 
  protected:
   ~PageSource() = default;

@@ -8,6 +8,7 @@ namespace kv739::kv {
 namespace {
 
 constexpr size_t kMostBytesAhead = 4 << 20;
+constexpr size_t kWorkPerElement = 64;
 
 // Removes the elements that were passed, in the span's direction.
 void SkipElements(Collection::Span* span, uint64_t count) {
@@ -32,6 +33,7 @@ uint64_t Collection::UpperBound(Tree tree, absl::string_view order) {
 
 uint64_t Collection::Bound(Tree tree, absl::string_view order, bool upper) {
   uint64_t rank = 0;
+  if (!pages_.CountWork(kWorkPerElement)) return rank;
   for (const Node* node = &root_.trees[tree]; node != nullptr;) {
     const size_t before =
         absl::c_partition_point(node->entries,
@@ -66,6 +68,7 @@ Collection::Leaf Collection::Locate(Tree tree, uint64_t rank, bool waits,
 void Collection::Prefetch(Span span, size_t bytes) {
   Node scratch;
   for (size_t seen = 0; span.count > 0 && seen < bytes; seen += page_bytes_) {
+    if (!pages_.CountWork(page_bytes_)) return;
     const uint64_t rank = NextRank(span);
     const Leaf leaf = Locate(span.tree, rank, /*waits=*/false, &scratch);
     const uint64_t count =
@@ -95,6 +98,7 @@ void Collection::ReadAhead(const Span& rest) {
 }
 
 void Collection::Visit(Span span, Visitor visit) {
+  if (!pages_.CountWork(kWorkPerElement)) return;
   const uint64_t all = root_.trees[span.tree].Count();
   span.count = std::min(span.count, all - std::min(all, span.first));
   // Decoded pages can take ten times the memory, so a long visit keeps none.
@@ -120,7 +124,10 @@ void Collection::Visit(Span span, Visitor visit) {
       if (data == nullptr) return;
     }
     visited_bytes_ += element.order.size() + data->size() + 1;
-    if (!visit(element.order, *data)) return;
+    if (!pages_.CountWork(kWorkPerElement + data->size()) ||
+        !visit(element.order, *data)) {
+      return;
+    }
   }
 }
 

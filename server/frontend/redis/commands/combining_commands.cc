@@ -34,7 +34,8 @@ double AggregateScores(Aggregate how, double sum, double score) {
   return (how == Aggregate::kMin ? score < sum : score > sum) ? score : sum;
 }
 
-Combined Combine(Combination combination, std::vector<Operand> operands,
+Combined Combine(const KeyContext& c, Combination combination,
+                 std::vector<Operand> operands,
                  Aggregate how = Aggregate::kSum) {
   if (combination != Combination::kDifference) {
     std::ranges::stable_sort(
@@ -54,7 +55,7 @@ Combined Combine(Combination combination, std::vector<Operand> operands,
                        return true;
                      });
   }
-  for (size_t n = visited; n < operands.size(); ++n) {
+  for (size_t n = visited; n < operands.size() && !c.keys().is_late(); ++n) {
     for (auto at = result.begin(); at != result.end();) {
       const std::optional<std::string> value =
           kv::FindMember(*operands[n].all, at->first);
@@ -104,7 +105,7 @@ template <Combination kCombination, bool kStores>
 void RunOnSets(KeyContext& c) {
   std::vector<Operand> operands;
   if (!OpenOperands(c, kStores ? 2 : 1, c.size(), false, &operands)) return;
-  const Combined result = Combine(kCombination, std::move(operands));
+  const Combined result = Combine(c, kCombination, std::move(operands));
   if (kStores) return StoreCombined(c, ValueType::kSet, result);
   c.reply().Set(result.size());
   for (const auto& [member, score] : result) c.reply().Bulk(member);
@@ -148,7 +149,7 @@ void RunOnSortedSets(KeyContext& c) {
   if (OpenOperands(c, kFirstOperand, end, true, &operands) &&
       ReadCombiningOptions(c, end, &operands, &how)) {
     StoreCombined(c, ValueType::kSortedSet,
-                  Combine(kCombination, std::move(operands), how));
+                  Combine(c, kCombination, std::move(operands), how));
   }
 }
 

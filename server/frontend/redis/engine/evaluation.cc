@@ -16,8 +16,8 @@ constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
 constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
 constexpr size_t kBatchMissingKeys = 2048;  // with pages
 constexpr size_t kBatchReplyBytes = 4 << 20;
-// Then other connections get their turn on the thread for scripts.
-constexpr absl::Duration kBatchScriptTime = absl::Milliseconds(100);
+// Then other connections get their turn on the thread.
+constexpr absl::Duration kBatchTime = absl::Milliseconds(100);
 
 // Advances only in a pass that runs scripts.
 absl::Duration ScriptClock(const Pass& pass) {
@@ -69,7 +69,8 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   Evaluation evaluation;
   evaluation.replies.reserve(jobs.size());
   size_t& reply_bytes = evaluation.reply_bytes;
-  const absl::Duration end = ScriptClock(*pass) + kBatchScriptTime;
+  const absl::Duration end = ScriptClock(*pass) + kBatchTime;
+  keys.SetClock(pass->backend);
   keys.Read(jobs.front().first_key);
   for (const Job& job : jobs) {
     Reply reply(job.protocol, pass->max_reply_bytes);
@@ -80,6 +81,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
       evaluation.may_run_alone = true;
     } else if (!pass->abort.empty()) {
       evaluation.abort = EncodeError(pass->abort);
+      evaluation.may_run_alone = keys.is_late();
     } else if (reply.overflowed()) {
       evaluation.abort = reply.Take();
       evaluation.overflowed = true;
@@ -92,7 +94,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     if (pass->rest || keys.missing().size() >= kBatchMissingKeys ||
         keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
         keys.written_bytes() >= kBatchWrittenBytes ||
-        ScriptClock(*pass) >= end) {
+        keys.busy() >= kBatchTime || ScriptClock(*pass) >= end) {
       break;
     }
   }

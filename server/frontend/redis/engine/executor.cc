@@ -199,6 +199,7 @@ void Executor::OnEvaluated(BatchPtr batch) {
   // An error counts only if the job has seen its real keys.
   if (evaluation.abort &&
       (!is_void || batch->workspace->HasTooManyKeys() ||
+       batch->workspace->is_late() ||
        (evaluation.may_run_alone && !evaluation.replies.empty()))) {
     return Abort(std::move(batch));
   }

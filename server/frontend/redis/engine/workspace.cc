@@ -16,6 +16,9 @@ namespace {
 constexpr uint8_t kMaxDeferredReadsOfKey = 16;
 // Sums within this cannot overflow the bounds of an increment.
 constexpr int64_t kMaxDeferredSum = int64_t{1} << 61;
+constexpr size_t kWorkPerClockReading = 1 << 20;
+// After a longer step the server was suspended, which is no command's fault.
+constexpr absl::Duration kLongestWorkStep = absl::Milliseconds(200);
 
 size_t BytesOfValue(const std::optional<Value>& value) {
   return value ? value->bytes() : 0;
@@ -100,6 +103,24 @@ const std::string* Workspace::FindPage(const std::string& key) {
   }
   if (missing_pages_.insert(key).second) missing_.push_back(key);
   return nullptr;
+}
+
+bool Workspace::CountWork(size_t bytes) {
+  work_ += bytes;
+  if (work_ < kWorkPerClockReading || clock_ == nullptr) return true;
+  if (is_late()) return false;
+  const absl::Duration now = clock_->MonotonicTime();
+  busy_ += std::clamp(now - std::exchange(clock_read_at_, now),
+                      absl::ZeroDuration(), kLongestWorkStep);
+  if (is_late()) {
+    fault_ = absl::StrCat("the command or EXEC ran for more than ",
+                          absl::FormatDuration(options_.timeout),
+                          " (redis.timeout_ms); nothing was written, split it "
+                          "into smaller ones");
+    return false;
+  }
+  work_ = 0;
+  return true;
 }
 
 const Value* Workspace::Current(Item& item) {

@@ -81,11 +81,14 @@ class Workspace final : private kv::PageSource {
   void Publish(absl::string_view record);
   // Each key that the command reads counts once in `lookups`, if that is given.
   void BeginCommand(Lookups* lookups) {
+    CountWork(kWorkPerCommand);
     ++command_;
     lookups_ = lookups;
   }
   // The changes of collections become those of their keys.
   void EndCommand();
+  // The pass has computed for longer than the timeout, so it must end.
+  bool is_late() const { return busy_ > options_.timeout; }
 
   // ---- for the executor ----
 
@@ -95,7 +98,12 @@ class Workspace final : private kv::PageSource {
   }
   // True unless keys are still missing.
   bool AwaitPages() override;
-  const std::string& fault() const { return fault_; }  // of a collection
+  // Of a collection, or that the pass is late.
+  const std::string& fault() const { return fault_; }
+  // Without a clock, the pass is never busy.
+  void SetClock(const Backend* clock) { clock_ = clock; }
+  // How long the pass has computed. It is 0 unless that was a lot of work.
+  absl::Duration busy() const { return busy_; }
 
   void BeginJob() { ++job_; }
   // The current job uses a key whose time to live its namespace only sets, or
@@ -117,6 +125,8 @@ class Workspace final : private kv::PageSource {
   void AddResults(std::vector<kv::StepResult> results, KeyStates* states) const;
 
  private:
+  static constexpr size_t kWorkPerCommand = 1024;
+
   enum class Change : uint8_t {
     kNone,
     kTouch,
@@ -161,6 +171,7 @@ class Workspace final : private kv::PageSource {
   // Null if the pass is void.
   const KeyState* Require(Item& item);
   const std::string* FindPage(const std::string& key) override;
+  bool CountWork(size_t bytes) override;
   void DropCollection(Entry& entry);
   const Value* Current(Item& item);  // counts the lookup
   const Value* ValueOf(Item& item);
@@ -175,6 +186,10 @@ class Workspace final : private kv::PageSource {
   const size_t max_bytes_;
   absl::AnyInvocable<bool()> loader_;
   std::shared_ptr<const kv::ClusterMap> map_;  // once it is needed
+  const Backend* clock_ = nullptr;
+  size_t work_ = 0;  // since the clock was read
+  absl::Duration clock_read_at_ = absl::InfiniteDuration();
+  absl::Duration busy_;
   size_t job_ = 0;
   size_t command_ = 0;
   Lookups* lookups_ = nullptr;

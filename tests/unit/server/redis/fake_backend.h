@@ -72,7 +72,10 @@ class FakeBackend : public Backend {
   void After(absl::Duration delay, Task task) override {
     timers_.emplace(time + delay, std::move(task));
   }
-  absl::Duration MonotonicTime() const override { return time; }
+  absl::Duration MonotonicTime() const override {
+    return time_per_reading == absl::ZeroDuration() ? time
+                                                    : time += time_per_reading;
+  }
   absl::Time WallTime() const override {
     return absl::FromUnixSeconds(2'000'000'000) + time;
   }
@@ -100,7 +103,8 @@ class FakeBackend : public Backend {
   std::function<std::optional<kv::Result>(const kv::Request&)> intercept;
   // May change or reject a write, as a leader does.
   std::function<absl::Status(kv::Request*)> before_write;
-  absl::Duration time;
+  mutable absl::Duration time;
+  absl::Duration time_per_reading;  // so that computing takes time
 
  private:
   // It never times out.

@@ -473,6 +473,24 @@ TEST_F(SessionTest, TheScriptsOfAnExecShareOneTimeLimit) {
   EXPECT_FALSE(backend_.keys.contains("k"));
 }
 
+TEST_F(SessionTest, ACommandThatComputesForTooLongFailsWithoutEffect) {
+  const std::string large(500'000, 'x');
+  Pipeline({"SADD s " + large, "RPUSH l " + large});
+  backend_.time_per_reading = absl::Milliseconds(20);
+  const auto too_long = StartsWith("-ERR the command or EXEC ran for more");
+  for (std::string line : {"SUNIONSTORE k", "SINTERSTORE k"}) {
+    for (int n = 0; n < 1000; ++n) line += " s";
+    EXPECT_THAT(Pipeline({"DEL a", line, "SCARD s"}),
+                ElementsAre(":0", too_long, ":1"));
+  }
+  std::vector<std::string> lines(1000, "LREM l 1 missing");
+  EXPECT_THAT(Pipeline(lines), ::testing::Each(":0"));
+  lines.insert(lines.begin(), {"MULTI", "SET k v"});
+  lines.emplace_back("EXEC");
+  EXPECT_THAT(Pipeline(lines).back(), too_long);
+  EXPECT_FALSE(backend_.keys.contains("k"));
+}
+
 TEST_F(SessionTest, ThePipelinedScriptsOfAClosedConnectionAreDropped) {
   EXPECT_EQ(Do("EVAL work;PING 0"), "+PONG");
   connection_->Send(std::vector<std::string>(100, "EVAL work;PING 0"));
