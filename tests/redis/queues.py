@@ -159,6 +159,20 @@ class Queues(unittest.TestCase):
             self.assertEqual([text for text in messages if text.startswith(b"%d" % n)],
                              [b"%d %02d" % (n, count) for count in range(20)])
 
+    def test_slow_patterns_lose_no_message_and_let_other_commands_run(self) -> None:
+        subscriber, neighbor, client = self.connect(1), self.connect(1), self.connect(2)
+        for n in range(500):
+            subscriber.call("PSUBSCRIBE", f"*{'a' * 2000}b{n}")
+        subscriber.call("PSUBSCRIBE", "a*")
+        self.assertIn("the limit is 4096", repr(client.call("PUBLISH", "a" * 4097, "")))
+        client.pipeline(("MULTI",), *[("PUBLISH", "a" * 4096, n) for n in range(30)],
+                        ("PUBLISH", "last", 30), ("EXEC",))
+        self.assertEqual(subscriber.read()[3], b"0")
+        # This is too late if the server delivers all messages at once.
+        neighbor.call("SUBSCRIBE", "last")
+        self.assertEqual([int(subscriber.read()[3]) for _ in range(29)], list(range(1, 30)))
+        self.assertEqual(neighbor.read()[2], b"30")
+
     def test_a_message_does_not_overtake_that_of_an_earlier_exec(self) -> None:
         subscriber, client = self.connect(1), self.connect(2)
         subscriber.call("SUBSCRIBE", "steps")

@@ -10,15 +10,10 @@
 namespace kv739::redis {
 namespace {
 
-constexpr size_t kMaxChannelBytes = 4096;
-
 // The error, or empty.
 std::string CheckSubscription(const Backend& backend, const Identity& identity,
                               const std::string& name, bool is_pattern) {
-  if (name.size() > kMaxChannelBytes) {
-    return absl::StrCat("ERR the channel has ", name.size(),
-                        " bytes; the limit is ", kMaxChannelBytes);
-  }
+  if (name.size() > kMaxChannelBytes) return ChannelTooLong(name);
   if (!is_pattern) return CheckPermission(backend, identity, name, false);
   const absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
   return pattern.ok() ? CheckPermission(backend, identity,

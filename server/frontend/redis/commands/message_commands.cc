@@ -14,6 +14,10 @@ namespace kv739::redis {
 namespace {
 
 void RunPublish(KeyContext& c) {
+  if (c[1].size() > kMaxChannelBytes)
+    return c.reply().Error(ChannelTooLong(c[1]));
+  // Counting the receivers matches the channel with each pattern.
+  c.keys().CountWork(c[1].size() * Subscriptions::kMaxPatterns);
   const std::string error =
       c.pass().CheckPermission(c.identity(), c[1], /*writes=*/true);
   if (!error.empty()) return c.reply().Error(error);

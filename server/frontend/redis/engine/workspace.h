@@ -87,6 +87,7 @@ class Workspace final : private kv::PageSource {
   }
   // The changes of collections become those of their keys.
   void EndCommand();
+  bool CountWork(size_t bytes) override;
   // The pass has computed for longer than the timeout, so it must end.
   bool is_late() const { return busy_ > options_.timeout; }
 
@@ -171,7 +172,6 @@ class Workspace final : private kv::PageSource {
   // Null if the pass is void.
   const KeyState* Require(Item& item);
   const std::string* FindPage(const std::string& key) override;
-  bool CountWork(size_t bytes) override;
   void DropCollection(Entry& entry);
   const Value* Current(Item& item);  // counts the lookup
   const Value* ValueOf(Item& item);

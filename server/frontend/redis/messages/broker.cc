@@ -15,6 +15,8 @@ constexpr absl::Duration kPresencePause = absl::Seconds(3);
 constexpr kv::Millis kPresenceTtlMs = 10'000;
 constexpr absl::Duration kQueryTime = absl::Seconds(1);
 constexpr absl::Duration kPauseAfterFailedWatch = absl::Milliseconds(100);
+// Then the connections get their turn, because patterns can be slow to match.
+constexpr absl::Duration kDeliveryTime = absl::Milliseconds(100);
 constexpr char kAnswerTooLarge[] =
     "ERR the channels exceed the limit of 1,024,000 bytes for one server; ask "
     "for fewer";
@@ -52,18 +54,32 @@ void Broker::StartWatch() {
 
 void Broker::TakeEvents(const std::shared_ptr<kv::Watch>& watch) {
   if (watch != watch_) return;
-  const kv::Watch::Batch batch = watch->Take({.events = 256});
   const auto again = [this, weak = std::weak_ptr(watch)] {
     if (const auto same = weak.lock()) TakeEvents(same);
   };
+  kv::Watch::Batch batch;
+  if (unread_.empty()) batch = watch->Take({.events = 256});
   if (batch.error) {
     if (batch.ended || !started_)
       return StopWatch(DescribeFailure(*batch.error));
     return backend_->After(kPauseAfterFailedWatch, again);
   }
   if (batch.started && !std::exchange(started_, true)) ShowPresence();
-  for (const kv::WatchEvent& event : batch.events) {
-    if (event.kind == kv::WatchEvent::Kind::kPut) OnRecords(event.value);
+  for (kv::WatchEvent& event : batch.events) {
+    if (event.kind == kv::WatchEvent::Kind::kPut)
+      unread_.push_back(std::move(event.value));
+  }
+  const absl::Duration end = backend_->MonotonicTime() + kDeliveryTime;
+  while (!unread_.empty()) {
+    const std::string records = std::move(unread_.front());
+    unread_.pop_front();
+    kv::Reader in(records);
+    for (MessageRecord record; kv::ReadFields(&in, &record);) {
+      OnRecord(record);
+      if (backend_->MonotonicTime() < end) continue;
+      unread_.emplace_front(in.rest());
+      return backend_->Post(again);
+    }
   }
   watch->Notify([this, again] { backend_->Post(again); }, !started_);
 }
@@ -71,6 +87,7 @@ void Broker::TakeEvents(const std::shared_ptr<kv::Watch>& watch) {
 void Broker::StopWatch(const std::string& error) {
   std::exchange(watch_, nullptr)->Close();
   started_ = listening_ = false;
+  unread_.clear();
   if (KV739_PLANTED(Y5_gap_in_messages_is_silent) && !subscriptions_.empty())
     return StartWatch();
   subscriptions_.ForEachSubscriber([](Subscriber* one) { one->OnGap(); });
@@ -116,23 +133,20 @@ void Broker::Put(uint64_t page_id, std::string value, Backend::Done done) {
   backend_->Execute(sender_, std::move(put), timeout_, std::move(done));
 }
 
-void Broker::OnRecords(absl::string_view records) {
-  kv::Reader in(records);
-  for (MessageRecord record; kv::ReadFields(&in, &record);) {
-    if (const auto* message = std::get_if<Message>(&record)) {
-      subscriptions_.Deliver(message->channel, message->payload);
-    } else if (const auto* answer = std::get_if<QueryAnswer>(&record)) {
-      OnAnswer(*answer);
-    } else if (const Query& query = std::get<Query>(record);
-               !queries_.contains(query.id)) {
-      std::string own = kv::EncodeFields(
-          MessageRecord(QueryAnswer{query.id, server_id_, CountsFor(query)}));
-      if (own.size() > kv::kMaxValueBytes) {
-        own = kv::EncodeFields(
-            MessageRecord(QueryAnswer{query.id, server_id_, {}, true}));
-      }
-      Put(kv::kMessagesId, std::move(own), [](const kv::Result&) {});
+void Broker::OnRecord(const MessageRecord& record) {
+  if (const auto* message = std::get_if<Message>(&record)) {
+    subscriptions_.Deliver(message->channel, message->payload);
+  } else if (const auto* answer = std::get_if<QueryAnswer>(&record)) {
+    OnAnswer(*answer);
+  } else if (const Query& query = std::get<Query>(record);
+             !queries_.contains(query.id)) {
+    std::string own = kv::EncodeFields(
+        MessageRecord(QueryAnswer{query.id, server_id_, CountsFor(query)}));
+    if (own.size() > kv::kMaxValueBytes) {
+      own = kv::EncodeFields(
+          MessageRecord(QueryAnswer{query.id, server_id_, {}, true}));
     }
+    Put(kv::kMessagesId, std::move(own), [](const kv::Result&) {});
   }
 }
 

@@ -7,6 +7,7 @@
 #define KV739_SERVER_FRONTEND_REDIS_MESSAGES_BROKER_H_
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <set>
@@ -46,7 +47,7 @@ class Broker {
   void TakeEvents(const std::shared_ptr<kv::Watch>& watch);
   void StopWatch(const std::string& error);
   void ShowPresence();
-  void OnRecords(absl::string_view records);
+  void OnRecord(const MessageRecord& record);
   Subscriptions::Counts CountsFor(const Query& query);
   void SendQuery(const Query& query);
   void OnAnswer(const QueryAnswer& answer);
@@ -60,7 +61,8 @@ class Broker {
   server::Sender sender_;
   Subscriptions subscriptions_;
   std::shared_ptr<kv::Watch> watch_;
-  bool started_ = false;    // the watch
+  std::deque<std::string> unread_;  // records that were taken from the watch
+  bool started_ = false;            // the watch
   bool listening_ = false;  // and the first presence was written, or has failed
   std::vector<Done> waiting_;
   std::map<uint64_t, OpenQuery> queries_;

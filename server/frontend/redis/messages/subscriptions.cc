@@ -6,6 +6,11 @@
 
 namespace kv739::redis {
 
+std::string ChannelTooLong(absl::string_view channel) {
+  return absl::StrCat("ERR the channel has ", channel.size(),
+                      " bytes; the limit is ", kMaxChannelBytes);
+}
+
 std::string Subscriptions::Add(Subscriber* subscriber, bool is_pattern,
                                const std::string& name) {
   const std::lock_guard lock(mutex_);
@@ -37,6 +42,7 @@ void Subscriptions::Remove(Subscriber* subscriber, bool is_pattern,
 }
 
 void Subscriptions::ForEachTopicOf(absl::string_view channel, Visit visit) {
+  if (channel.size() > kMaxChannelBytes) return;
   const std::lock_guard lock(mutex_);
   const auto exact = channels_.find(channel);
   if (exact != channels_.end()) visit(nullptr, exact->second);

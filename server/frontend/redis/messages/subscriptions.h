@@ -19,6 +19,10 @@
 
 namespace kv739::redis {
 
+inline constexpr size_t kMaxChannelBytes = 4096;
+// The error for a longer one.
+std::string ChannelTooLong(absl::string_view channel);
+
 // None of these may change the subscriptions.
 class Subscriber {
  public:
