@@ -136,6 +136,18 @@ class ImpatientClient(Case):
         fixture.wait_for("the last write", lambda: reader.call("GET", "k") == b"v")
 
 
+class Subscribers(Case):
+    def test_those_that_do_not_read_are_closed_first(self) -> None:
+        self.start()
+        client, *stalled, reader = (self.connect() for _ in range(102))
+        for one in (*stalled, reader):
+            one.call("SUBSCRIBE", "c")
+        for _ in range(20):
+            receivers = client.call("PUBLISH", "c", "x" * 1_000_000)
+            self.assertEqual(len(reader.read()[2]), 1_000_000)
+        self.assertLess(receivers, 100)
+
+
 class FullDisk(Case):
     def test_only_writes_that_need_space_fail(self) -> None:
         self.start()

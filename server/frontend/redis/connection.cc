@@ -155,8 +155,7 @@ void Connection::OnGone() {
   if (state_ != State::kOpen) return Close();
   shared_->poller->Unwatch(watch_, stream_.fd());
   gone_ = hung_up_ = input_ended_ = true;
-  shared_->reply_bytes -= output_.size();
-  output_.Clear();
+  DiscardOutput();
   Wake();
 }
 
@@ -252,18 +251,31 @@ void Connection::Add(std::string reply) {
 void Connection::Push(std::string message) {
   const ConnectionOptions& options = shared_->options;
   const size_t unread = output_.size() + message.size();
-  if (unread > options.unread_message_bytes ||
-      (unread > kAllowanceBytes &&
-       shared_->reply_bytes > 2 * options.reply_memory)) {
-    Abort("it does not read its messages in time");
+  constexpr absl::string_view kTooSlow =
+      "it does not read its messages in time";
+  if (unread > options.unread_message_bytes) Abort(kTooSlow);
+  while (abort_reason_.empty() && unread > kAllowanceBytes &&
+         shared_->reply_bytes > 2 * options.reply_memory) {
+    Connection* slowest = this;
+    for (const auto& [id, other] : shared_->subscribers) {
+      if (other->output_.size() > slowest->output_.size()) slowest = other;
+    }
+    slowest->Abort(kTooSlow);
   }
   if (!abort_reason_.empty()) return;
+  shared_->subscribers.try_emplace(id_, this);
   Add(std::move(message));
   Wake();
 }
 
+void Connection::DiscardOutput() {
+  shared_->reply_bytes -= output_.size();
+  output_.Clear();
+}
+
 void Connection::Abort(absl::string_view why) {
   abort_reason_ = std::string(why);
+  DiscardOutput();
   Wake();
 }
 
@@ -391,7 +403,7 @@ void Connection::Drop(absl::string_view why) {
   static server::LogLimit limit(10);
   limit.Log(server::LogLevel::kWarn, server::EventType::kServer,
             "closed the connection of the Redis client at ", address_,
-            ", with ", output_.size(), " bytes unread: ", why);
+            ", with ", added_bytes_ - written_bytes_, " bytes unread: ", why);
   Close();
 }
 
@@ -425,8 +437,8 @@ void Connection::Close() {
   if (session_ != nullptr) std::exchange(session_, nullptr)->Detach();
   stream_.Close();
   CountRequestBytes();
-  shared_->reply_bytes -= output_.size();
-  output_.Clear();
+  DiscardOutput();
+  shared_->subscribers.erase(id_);
   shared_->await_request_memory.erase(id_);
   shared_->await_reply_memory.erase(id_);
   shared_->owner->OnClosed(id_);

@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
@@ -78,6 +79,8 @@ class Connection final : public server::Poller::Watcher,
     // The owner wakes these connections when there is room again.
     absl::flat_hash_set<uint64_t> await_request_memory = {};
     absl::flat_hash_set<uint64_t> await_reply_memory = {};
+    // The open connections that have received a message, by their ids.
+    absl::flat_hash_map<uint64_t, Connection*> subscribers = {};
   };
 
   Connection(Shared* shared, uint64_t id, Socket socket);
@@ -127,6 +130,7 @@ class Connection final : public server::Poller::Watcher,
   void OnGone();
   void Parse();
   void Write();
+  void DiscardOutput();
   bool MayRead() const;
   bool MayParse() const;
   bool LacksRequestMemory() const;
