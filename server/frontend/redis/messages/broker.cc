@@ -18,8 +18,8 @@ constexpr absl::Duration kPauseAfterFailedWatch = absl::Milliseconds(100);
 // Then the connections get their turn, because patterns can be slow to match.
 constexpr absl::Duration kDeliveryTime = absl::Milliseconds(100);
 constexpr char kAnswerTooLarge[] =
-    "ERR the channels exceed the limit of 1,024,000 bytes for one server; ask "
-    "for fewer";
+    "ERR the channels of one server exceed 1,024,000 bytes, or take over 500 "
+    "ms to match; ask for fewer, with a simpler pattern";
 
 }  // namespace
 
@@ -140,9 +140,12 @@ void Broker::OnRecord(const MessageRecord& record) {
     OnAnswer(*answer);
   } else if (const Query& query = std::get<Query>(record);
              !queries_.contains(query.id)) {
-    std::string own = kv::EncodeFields(
-        MessageRecord(QueryAnswer{query.id, server_id_, CountsFor(query)}));
-    if (own.size() > kv::kMaxValueBytes) {
+    std::string own;
+    if (std::optional<Subscriptions::Counts> counts = CountsFor(query)) {
+      own = kv::EncodeFields(
+          MessageRecord(QueryAnswer{query.id, server_id_, *std::move(counts)}));
+    }
+    if (own.empty() || own.size() > kv::kMaxValueBytes) {
       own = kv::EncodeFields(
           MessageRecord(QueryAnswer{query.id, server_id_, {}, true}));
     }
@@ -150,7 +153,7 @@ void Broker::OnRecord(const MessageRecord& record) {
   }
 }
 
-Subscriptions::Counts Broker::CountsFor(const Query& query) {
+std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
   if (query.kind == Query::Kind::kPatterns) return subscriptions_.Patterns();
   Subscriptions::Counts counts;
   for (const std::string& name : query.names) {
@@ -158,15 +161,19 @@ Subscriptions::Counts Broker::CountsFor(const Query& query) {
       counts[name] = subscriptions_.SubscribersOf(name);
     } else if (absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
                pattern.ok()) {
-      return subscriptions_.ChannelsMatching(*pattern);
+      const absl::Duration end = backend_->MonotonicTime() + kQueryTime / 2;
+      return subscriptions_.ChannelsMatching(
+          *pattern, [&] { return backend_->MonotonicTime() < end; });
     }
   }
   return counts;
 }
 
 void Broker::Ask(Query query, Answered done) {
+  std::optional<Subscriptions::Counts> own = CountsFor(query);
+  if (!own) return done(kAnswerTooLarge, {});
   query.id = ++last_query_;
-  queries_[query.id] = {.counts = CountsFor(query), .done = std::move(done)};
+  queries_[query.id] = {.counts = *std::move(own), .done = std::move(done)};
   // A position tells clusters with either slot function where the pages are.
   std::string from = kv::PageKey(kv::kMessagesOwner, kv::kPresenceId, 0);
   kv::Request scan =

@@ -10,6 +10,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -48,7 +49,8 @@ class Broker {
   void StopWatch(const std::string& error);
   void ShowPresence();
   void OnRecord(const MessageRecord& record);
-  Subscriptions::Counts CountsFor(const Query& query);
+  // None if that takes too long.
+  std::optional<Subscriptions::Counts> CountsFor(const Query& query);
   void SendQuery(const Query& query);
   void OnAnswer(const QueryAnswer& answer);
   void EndQuery(uint64_t id, std::string error);

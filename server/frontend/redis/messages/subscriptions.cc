@@ -80,9 +80,11 @@ void Subscriptions::ForEachSubscriber(
   for (Subscriber* const one : all) visit(one);
 }
 
-Subscriptions::Counts Subscriptions::ChannelsMatching(Pattern& pattern) const {
+std::optional<Subscriptions::Counts> Subscriptions::ChannelsMatching(
+    Pattern& pattern, absl::FunctionRef<bool()> has_time) const {
   Counts counts;
   for (const auto& [name, topic] : channels_) {
+    if (!has_time()) return std::nullopt;
     if (pattern.Matches(name)) counts[name] = topic.subscribers.size();
   }
   return counts;

@@ -57,7 +57,9 @@ class Subscriptions {
   size_t pattern_count() const { return patterns_.size(); }
   // With the number of subscribers.
   using Counts = std::map<std::string, uint64_t>;
-  Counts ChannelsMatching(Pattern& pattern) const;
+  // None if the time runs out.
+  std::optional<Counts> ChannelsMatching(
+      Pattern& pattern, absl::FunctionRef<bool()> has_time) const;
   Counts Patterns() const;
   uint64_t SubscribersOf(absl::string_view channel) const;
 

@@ -491,6 +491,14 @@ TEST_F(SessionTest, ACommandThatComputesForTooLongFailsWithoutEffect) {
   EXPECT_FALSE(backend_.keys.contains("k"));
 }
 
+TEST_F(SessionTest, PubSubStopsMatchingChannelsInTime) {
+  for (int n = 0; n < 10; ++n) {
+    server_.broker.subscriptions().Add(nullptr, false, absl::StrCat(n));
+  }
+  backend_.time_per_reading = absl::Milliseconds(100);
+  EXPECT_THAT(Do("PUBSUB CHANNELS *x"), ::testing::HasSubstr("500 ms"));
+}
+
 TEST_F(SessionTest, ThePipelinedScriptsOfAClosedConnectionAreDropped) {
   EXPECT_EQ(Do("EVAL work;PING 0"), "+PONG");
   connection_->Send(std::vector<std::string>(100, "EVAL work;PING 0"));
