@@ -137,6 +137,12 @@ class ImpatientClient(Case):
 
 
 class Subscribers(Case):
+    def test_one_command_can_subscribe_to_many_long_channels(self) -> None:
+        self.start()
+        client, channels = self.connect(), [b"%04096d" % n for n in range(2000)]
+        client.send(resp.encode("SUBSCRIBE", *channels))
+        self.assertEqual([client.read()[1] for _ in channels], channels)
+
     def test_those_that_do_not_read_are_closed_first(self) -> None:
         self.start()
         client, *stalled, reader = (self.connect() for _ in range(102))

@@ -1,5 +1,7 @@
 #include "server/frontend/redis/protocol/reply.h"
 
+#include <algorithm>
+
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 
@@ -17,7 +19,7 @@ void Reply::Bulk(absl::string_view bytes) {
   // written take none.
   constexpr size_t kLargeReplyBytes = 2 << 20;
   if (size() > kLargeReplyBytes && size() + bytes.size() > bytes_.capacity()) {
-    bytes_.reserve(limit_ + kLargeReplyBytes);
+    bytes_.reserve(std::min(limit_, kMaxReplyBytes) + kLargeReplyBytes);
   }
   absl::StrAppend(&bytes_, "$", bytes.size(), "\r\n", bytes, "\r\n");
 }

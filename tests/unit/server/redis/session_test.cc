@@ -491,6 +491,18 @@ TEST_F(SessionTest, ACommandThatComputesForTooLongFailsWithoutEffect) {
   EXPECT_FALSE(backend_.keys.contains("k"));
 }
 
+TEST_F(SessionTest, LargeRepliesOfUnknownLengthArriveWhole) {
+  for (const char byte : std::string("abcdefgh")) {
+    const std::string large(1'000'000, byte);
+    Pipeline({"SADD s " + large, "ZADD z 1 " + large, "HSET h " + large + " v",
+              "XADD x * f " + large});
+  }
+  for (const char* line :
+       {"SSCAN s 0", "ZSCAN z 0", "HSCAN h 0", "XREAD STREAMS x 0"}) {
+    EXPECT_GT(Do(line).size(), 8'000'000u) << line;
+  }
+}
+
 TEST_F(SessionTest, PubSubStopsMatchingChannelsInTime) {
   for (int n = 0; n < 10; ++n) {
     server_.broker.subscriptions().Add(nullptr, false, absl::StrCat(n));
