@@ -37,7 +37,7 @@ class ArrayReply : public Reply {
   // After each member. False if the reply is too large.
   bool Added(size_t members = 1) {
     count_ += members;
-    return size() <= c_.pass().max_reply_bytes;
+    return size() <= c_.reply().limit();
   }
   void Finish();
 

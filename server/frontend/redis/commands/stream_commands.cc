@@ -253,7 +253,7 @@ void RunXRange(KeyContext& c) {
                    {.first = kReverse ? last - taken : first,
                     .count = taken,
                     .reverse = kReverse},
-                   c.pass().max_reply_bytes);
+                   c.reply().limit());
 }
 
 struct StreamRead {
@@ -318,7 +318,7 @@ void RunXRead(KeyContext& c) {
     if (!found.IsResp3()) found.Array(2);
     found.Bulk(c[n]);
     AddStreamEntries(found, *stream, {.first = first, .count = taken},
-                     c.pass().max_reply_bytes);
+                     c.reply().limit());
   }
   if (count > 0) {
     found.IsResp3() ? c.reply().Map(count) : c.reply().Array(count);

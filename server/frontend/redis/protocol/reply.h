@@ -32,6 +32,7 @@ class Reply {
   // It has exceeded its limit, and further strings were dropped.
   bool overflowed() const { return size() > limit_; }
   size_t size() const { return bytes_.size(); }
+  size_t limit() const { return limit_; }
   // An error instead, if it has overflowed.
   std::string Take();
 
