@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/coding.h"
+#include "kv/base/page_key.h"
 #include "raft/types.h"
 
 struct ZSTD_CCtx_s;
@@ -26,8 +27,9 @@ namespace kv739::kv {
 inline constexpr size_t kMaxChunkRecordBytes = 1 << 20;
 // The largest record that is ever accepted; the store's own are below 5 MiB.
 inline constexpr size_t kMaxSnapshotRecordBytes = 8 << 20;
-// A key without the prefix of its group.
-inline constexpr size_t kMaxSnapshotKeyBytes = 4096;
+// A key without the prefix of its group. Records put up to 11 bytes before a
+// stored key (kv/format/records.h).
+inline constexpr size_t kMaxSnapshotKeyBytes = kMaxStoredKeyBytes + 11;
 
 // What a number of records comes to. A function of the records in their
 // order, not of how they are cut into chunks.

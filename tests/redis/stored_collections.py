@@ -2,6 +2,7 @@
 """Collections and long keys in export, import, backups, the command and the HTTP API."""
 
 import json
+import shutil
 import unittest
 import urllib.request
 
@@ -135,6 +136,22 @@ class StoredCollections(unittest.TestCase):
         self.assertEqual(self.client.call("BRPOP", "small/q", 0), [b"small/q", b"j" * 300])
         self.assertEqual(self.client.call("DEL", "small/q"), 1)
         wait_for("the pages to go", lambda: used() == 0)
+
+
+class LongKeys(fixture.Case):
+    def test_a_server_that_lost_its_data_gets_the_longest_keys_in_a_snapshot(self) -> None:
+        self.cluster.configure(redis=True)
+        self.cluster.settings.write_text(servers.SMALL_STORAGE + servers.PATIENT)
+        self.cluster.start()
+        with resp.Connection(self.cluster.redis_ports[0]) as client:
+            replies = client.pipeline(("SET", LONG, "v", "EX", 9999), ("SELECT", 1),
+                                      ("RPUSH", LONG, *range(2000)), ("EXPIRE", LONG, 9999))
+        self.assertEqual(replies, [resp.OK, resp.OK, 2000, 1])
+        self.cluster.kill(4)
+        shutil.rmtree(self.cluster.data(4))
+        self.cluster.start()
+        wait_for("five equal replicas",
+                 lambda: self.cluster.kv739("check", may_fail=True).stdout.count(" ok\n") == 5)
 
 
 if __name__ == "__main__":
