@@ -5,6 +5,7 @@
 #define KV739_TESTS_SIMULATION_WORLD_CUTS_H_
 
 #include <cstdint>
+#include <map>
 
 #include "kv/request/backup.h"
 #include "tests/simulation/sim_backup_checks.h"
@@ -34,7 +35,8 @@ class Cuts {
   SimProgram& program_;
   BackupChecks& checks_;
   sim::SimRandom random_;
-  uint64_t held_until_ = 0;  // rounds leave no earlier
+  uint64_t held_until_ = 0;                       // rounds leave no earlier
+  std::map<raft::GroupId, uint64_t> feed_bytes_;  // at the last check
 };
 
 }  // namespace kv739::world
