@@ -161,10 +161,10 @@ class Queues(unittest.TestCase):
 
     def test_a_script_can_read_more_than_it_may_return_through_a_follower(self) -> None:
         for _ in range(8):
-            self.connect(0).call("XADD", "large", "*", "f", "x" * 500_000)
+            self.connect(0).call("XADD", "entries", "*", "f", "x" * 500_000)
         for server in range(5):
             self.assertEqual(self.connect(server).call(
-                "EVAL", "return #redis.call('xrange', KEYS[1], '-', '+')", 1, "large"), 8)
+                "EVAL", "return #redis.call('xrange', KEYS[1], '-', '+')", 1, "entries"), 8)
 
     def test_slow_patterns_lose_no_message_and_let_other_commands_run(self) -> None:
         subscriber, neighbor, client = self.connect(1), self.connect(1), self.connect(2)
