@@ -72,7 +72,6 @@ class Collection {
   uint64_t size() const { return root_.header.size; }
   uint64_t seed() const { return root_.seed; }
   uint64_t element_bytes() const { return root_.element_bytes; }
-  uint64_t pages_ever() const { return root_.last_page; }
   const std::string& last_id() const { return root_.last_id; }  // of a stream
   void set_last_id(std::string id);
 
@@ -87,6 +86,9 @@ class Collection {
   void Insert(Tree tree, uint64_t rank, std::string order, std::string data);
   void Replace(uint64_t rank, std::string data);
   void Erase(Tree tree, uint64_t rank, uint64_t count = 1);
+  // How many elements at the start of `span` can be erased with about 16 MiB of
+  // reads and 4 MiB of writes. At least one, unless it is empty.
+  uint64_t CountErasable(Span span);
   void Clear();
   // Into an empty one of the same type. Stops after `max_bytes` of writes.
   void CopyFrom(Collection& other, size_t max_bytes);
@@ -149,6 +151,7 @@ class Collection {
 
   // In collection_pages.cc.
   std::string KeyOf(uint64_t page) const;
+  size_t BytesToDeletePage() const;
   const std::string* ReadPage(uint64_t page, bool waits);
   const std::string* ReadData(const Entry& element, bool waits);
   // A leaf that is not cached goes to `scratch`, unless that is null.

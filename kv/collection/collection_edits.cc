@@ -61,6 +61,39 @@ void Collection::Erase(Tree tree, uint64_t rank, uint64_t count) {
   }
 }
 
+uint64_t Collection::CountErasable(Span span) {
+  constexpr uint64_t kMostElements = 20'000;
+  constexpr uint64_t kMostWrittenBytes = 4 << 20;
+  constexpr uint64_t kReadsPerWrite = 4;  // a deletion reads the page
+  const uint64_t all = root_.trees[span.tree].Count();
+  span.count =
+      std::min({span.count, all - std::min(all, span.first), kMostElements});
+  // Each member of a large sorted set may be in a leaf of its own.
+  const uint64_t leaf_bytes = page_bytes_ + BytesToDeletePage();
+  const bool scattered =
+      span.tree == kByScore && root_.last_page > kMostWrittenBytes / leaf_bytes;
+  uint64_t bytes = 0;
+  uint64_t n = 0;
+  bool lacks_pages = false;
+  for (Leaf leaf; n < span.count; ++n) {
+    const uint64_t rank = span.first + (span.reverse ? span.count - 1 - n : n);
+    if (rank - leaf.first >= leaf.count) {
+      leaf = Locate(span.tree, rank, /*waits=*/false, nullptr);
+      bytes += BytesToDeletePage() + page_bytes_ / kReadsPerWrite;
+    }
+    if (scattered) bytes += leaf_bytes;
+    if (leaf.node == nullptr) {
+      lacks_pages = true;
+    } else if (const Entry& element = leaf.node->entries[rank - leaf.first];
+               element.page != 0) {
+      bytes += BytesToDeletePage() + element.count / kReadsPerWrite;
+    }
+    if (n > 0 && bytes > kMostWrittenBytes) break;
+  }
+  const bool repeats = lacks_pages && fault_.empty() && pages_.AwaitPages();
+  return repeats ? CountErasable(span) : n;
+}
+
 // The pages of the old id are collected, as after a deletion.
 void Collection::Clear() {
   if (root_.header.id == new_id_) new_id_ += 2;

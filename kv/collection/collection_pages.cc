@@ -152,8 +152,12 @@ uint64_t Collection::AddNode(Node node) {
   return page;
 }
 
+size_t Collection::BytesToDeletePage() const {
+  return key_.size() + kPageKeyOverhead + kStepOverhead;
+}
+
 void Collection::NoteWrite(uint64_t page, size_t bytes) {
-  bytes += key_.size() + kPageKeyOverhead + kStepOverhead;
+  bytes += BytesToDeletePage();
   written_bytes_ += bytes - std::exchange(writes_[page], bytes);
 }
 

@@ -52,6 +52,35 @@ class AtLeader(fixture.Case):
         self.assertEqual(client.call("LTRIM", "long", -2, -1), resp.OK)  # in parts
         self.assertEqual(client.call("LRANGE", "long", 0, -1), [b"49998", b"49999"])
 
+    def test_trims_of_large_elements_or_under_a_long_key_run_in_parts(self):
+        self.start(count=3)
+        client = self.connect((self.leader + 1) % 3)
+        large = b"x" * 1_010_000
+
+        def fill(count, *command):
+            client.pipeline(*[command] * count)
+
+        fill(68, "RPUSH", "list", large)
+        client.call("RPUSH", "list", *range(9000))  # lowers the average size
+        self.assertEqual(client.pipeline(("LTRIM", "list", -2, -1), ("LRANGE", "list", 0, -1)),
+                         [resp.OK, [b"8998", b"8999"]])
+        client.pipeline(*(("ZADD", "set", n, b"%d" % n + large) for n in range(36)))
+        self.assertEqual(client.call("ZREMRANGEBYRANK", "set", 0, -2), 35)
+        fill(68, "XADD", "stream", "*", "f", large)
+        self.assertEqual(client.pipeline(("XADD", "stream", "MAXLEN", 2, "9999999999999-1", "f",
+                                          large), ("XLEN", "stream")), [b"9999999999999-1", 2])
+
+        long = "k" * 4096  # is in the key of each page
+        fill(10, "RPUSH", long, *[b"x" * 600] * 500)
+        self.assertEqual(client.pipeline(("LTRIM", long, 2, 4), ("LLEN", long), ("DEL", long)),
+                         [resp.OK, 3, 1])
+        fill(5000, "XADD", long, "*", "f", b"x" * 600)
+        script = "return redis.call('xadd', KEYS[1], 'maxlen', '~', 9, '9999999999999-1', 'f', '')"
+        self.assertEqual(client.call("EVAL", script, 1, long), b"9999999999999-1")
+        left = client.call("XLEN", long)
+        self.assertLess(left, 5000)
+        self.assertEqual(client.call("XTRIM", long, "MAXLEN", 9), left - 9)
+
     def test_a_large_commit_does_not_wait_for_its_own_batch(self):
         self.start()
         script = "for n = 1, 9 do redis.call('set', 'k' .. n, string.rep('x', 1024000)) end"

@@ -101,8 +101,11 @@ void RunLTrim(KeyContext& c) {
     return c.reply().Ok();
   }
   const uint64_t all = list->size() - kept.count;
-  const uint64_t part = c.PartOfRemoval(*list, all);
-  const uint64_t front = std::min(part, kept.first);
+  const uint64_t front = c.PartOfRemoval(*list, {.count = kept.first});
+  const Collection::Span back{.first = kept.first + kept.count,
+                              .count = front < kept.first ? 0 : all - front,
+                              .reverse = true};
+  const uint64_t part = front + c.PartOfRemoval(*list, back);
   // Those that are pushed meanwhile stay.
   const uint64_t after = all - kept.first - (part - front);
   list->Erase(Collection::kMain, kept.first + kept.count + after, part - front);

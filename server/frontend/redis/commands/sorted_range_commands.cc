@@ -167,7 +167,7 @@ void RunZRemRange(KeyContext& c) {
     c.keys().Delete(c.Key(1));
     return c.reply().Count(c.removed_before() + all);
   }
-  span.count = c.PartOfRemoval(*set, all);
+  span.count = c.PartOfRemoval(*set, {Collection::kByScore, span.first, all});
   std::vector<std::string> members;
   kv::VisitByScore(*set, span, [&members](absl::string_view member, double) {
     members.emplace_back(member);

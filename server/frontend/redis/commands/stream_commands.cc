@@ -103,7 +103,8 @@ struct Trim {
     if (!approximate) return excess;
     const uint64_t most = limit.value_or(100 * kEntriesOfNode);
     if (most != 0) excess = std::min(excess, most);
-    return excess == stream.size() ? excess : excess - excess % kEntriesOfNode;
+    if (excess == stream.size()) return excess;
+    return stream.CountErasable({.count = excess - excess % kEntriesOfNode});
   }
 };
 
@@ -111,6 +112,17 @@ void EraseOldest(Collection& stream, uint64_t count) {
   if (count == 0) return;
   count == stream.size() ? stream.Clear()
                          : stream.Erase(Collection::kMain, 0, count);
+}
+
+// False if `count` takes several parts: then it has removed the first, and the
+// command will run again.
+bool FitsOnePart(KeyContext& c, Collection& stream, uint64_t count) {
+  if (count == stream.size()) return true;
+  const uint64_t part = c.PartOfRemoval(stream, {.count = count});
+  if (part == count) return true;
+  EraseOldest(stream, part);
+  c.ContinueRemoval(c.call().arguments, part);
+  return false;
 }
 
 void RunXAdd(KeyContext& c) {
@@ -152,6 +164,7 @@ void RunXAdd(KeyContext& c) {
         "ERR The ID specified in XADD is equal or smaller than the target "
         "stream top item");
   }
+  if (!FitsOnePart(c, *stream, trim.Excess(*stream))) return;
   stream->Insert(Collection::kMain, stream->size(), id.Order(),
                  std::move(entry));
   stream->set_last_id(id.Order());
@@ -164,12 +177,10 @@ void RunXTrim(KeyContext& c) {
   if (!trim.Read(c, /*of_add=*/false) || !trim.Check(c, false)) return;
   Collection* const stream = c.Open(1, ValueType::kStream);
   if (stream == nullptr) return;
-  const uint64_t all = trim.Excess(*stream);
-  const uint64_t part =
-      all == stream->size() ? all : c.PartOfRemoval(*stream, all);
-  EraseOldest(*stream, part);
-  part == all || trim.approximate ? c.reply().Count(c.removed_before() + part)
-                                  : c.ContinueRemoval(c.call().arguments, part);
+  const uint64_t count = trim.Excess(*stream);
+  if (!FitsOnePart(c, *stream, count)) return;
+  EraseOldest(*stream, count);
+  c.reply().Count(c.removed_before() + count);
 }
 
 void RunXDel(KeyContext& c) {

@@ -68,15 +68,9 @@ kv::Collection* KeyContext::Open(size_t n, kv::ValueType type) {
   return all;
 }
 
-// Each member of a large sorted set may be in a page of its own.
-uint64_t KeyContext::PartOfRemoval(const kv::Collection& all,
-                                   uint64_t count) const {
-  constexpr uint64_t kScatteredElements = 2000;
-  constexpr uint64_t kAdjacentElements = 20'000;
-  if (!call_.removed) return count;
-  const bool scattered = all.type() == kv::ValueType::kSortedSet &&
-                         all.pages_ever() > kScatteredElements;
-  return std::min(count, scattered ? kScatteredElements : kAdjacentElements);
+uint64_t KeyContext::PartOfRemoval(kv::Collection& all,
+                                   kv::Collection::Span span) const {
+  return call_.removed ? all.CountErasable(span) : span.count;
 }
 
 void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {

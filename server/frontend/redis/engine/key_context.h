@@ -90,9 +90,9 @@ class KeyContext {
   kv::Collection* OpenToAdd(size_t n, kv::ValueType type) {
     return CheckNewKey(n) ? Open(n, type) : nullptr;
   }
-  // How many of `count` elements a removal by range takes now. If that is
+  // How many elements of `span` a removal by range takes now. If that is
   // fewer, the handler calls ContinueRemoval() instead of replying.
-  uint64_t PartOfRemoval(const kv::Collection& all, uint64_t count) const;
+  uint64_t PartOfRemoval(kv::Collection& all, kv::Collection::Span span) const;
   void ContinueRemoval(Arguments rest, uint64_t removed);
   uint64_t removed_before() const { return call_.removed.value_or(0); }
 
