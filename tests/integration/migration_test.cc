@@ -448,7 +448,7 @@ TEST_F(MigrationTest, ARedisThatFails) {
   expect("HTTP/1.1 400\r\n", kNo, "is this a Redis server?");
   expect(opening + "*2\r\n$1\r\n0", kUnreachable, "closed the connection");
   expect(opening + "-LOADING wait\r\n", kUnreachable, "SCAN failed: LOADING");
-  expect(opening + "*2000000000\r\n", kNo, "cannot parse the reply");
+  expect(opening + "*2000000000\r\n", kNo, "a reply has more than");
   expect(opening + "$500000000\r\n" + std::string(size_t{33} << 20, 'x'), kNo,
          "exceeds 32 MiB");
   const ScriptedRedis echo({"-ERR unknown command 'AUTH', args: 's3cret'\r\n"});

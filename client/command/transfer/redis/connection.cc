@@ -119,6 +119,12 @@ absl::StatusOr<Reply> Connection::Receive() {
   for (size_t received = 0; received <= kMaxReplyBytes;) {
     void* reply = nullptr;
     if (redisReaderGetReply(reader_.get(), &reply) != REDIS_OK) {
+      if (reader_->err == REDIS_ERR_OOM) {  // see NewBoundedReader()
+        return absl::FailedPreconditionError(absl::StrCat(
+            "a reply has more than ", kMaxReplyElements,
+            " elements: delete stream entries of that size, and check that "
+            "this is a Redis server"));
+      }
       return absl::FailedPreconditionError(
           absl::StrCat("cannot parse the reply (", Printable(reader_->errstr),
                        "); is this a Redis server?"));
