@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "server/rpc/propose_change.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
@@ -53,6 +54,19 @@ Changes Checked(const kv::ClusterMap& map, Changes changes,
   return fits.ok() ? changes : Changes(fits);
 }
 
+// Follows the advice of a rejection for lack of space for a replica.
+void EnlargeNamedDisk(World* world, absl::string_view rejection) {
+  const auto map = world->NewestMap();
+  if (map == nullptr) return;
+  for (const kv::NodeInfo& node : map->nodes) {
+    const SimServer* const server = world->FindServer(node.id);
+    const std::string phrase = "can go to " + node.address.ToString() + ";";
+    if (server != nullptr && absl::StrContains(rejection, phrase)) {
+      world->EnlargeDisk(server->index());
+    }
+  }
+}
+
 }  // namespace
 
 void ProposeChange(World* world, kv::DirectoryChange change) {
@@ -89,6 +103,7 @@ void RequestChanges(World* world, AdminPlan plan,
         [world, accepted = std::move(accepted)](
             const server::DirectoryAnswer& answer) {
           NoteAnswer(world, answer);
+          if (world->calm()) EnlargeNamedDisk(world, answer.status.message());
           // Not within the step of this server.
           if (answer.status.ok() && accepted) {
             world->queue().Add(world->now(), accepted);

@@ -373,6 +373,13 @@ TEST_F(EndingTest, ADrainThatNoLongerFitsEndsOnALargerDisk) {
   EXPECT_GT(Run(options).moves_taken, 1u);
 }
 
+TEST_F(EndingTest, ADeadServerIsReplacedOnceTheSpareHasALargerDisk) {
+  Options options;
+  options.seed = 23877852425173;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).moves_taken, 1u);
+}
+
 TEST_F(EndingTest, ANewClusterHasOnlyTheAddressesOfRemovedServers) {
   Options options;
   options.seed = 53001514;
