@@ -13,11 +13,12 @@ from pathlib import Path
 
 import fixture
 
-# Counts of a put spread by under 1 %. A get is cheap, so timers and polling show in its count.
-TOLERANCE = {"put": 0.02, "get": 0.06}
+TOLERANCE = 0.02
 BASELINE = Path(__file__).with_name("instructions.json")
 BATCH = 200  # as in batch_client.cc
-BATCHES = {"put": 150, "get": 600}
+BATCHES = {"put": 150, "get": 200}
+# A get is cheap, so periodic work shows in its count. The lowest of several is used.
+RUNS = {"put": 1, "get": 4}
 FIRST_BATCHES = 50  # write each key once
 # Little work may depend on the time: ticks are rare, and there are no snapshots.
 SETTINGS = "raft: {tick_ms: 500}\nsnapshot: {entries: 1000000}\n"
@@ -45,15 +46,22 @@ def control_servers(cluster, option):
         run(cluster, ["callgrind_control", option, str(server.pid)])
 
 
+def count_run(cluster, command):
+    """Returns the instructions of the servers and of the client."""
+    control_servers(cluster, "--zero")
+    run(cluster, [*CALLGRIND, *command])
+    of_client = take_count(cluster)
+    control_servers(cluster, "--dump")
+    return take_count(cluster), of_client
+
+
 def count(cluster, client, workload):
     """Subtracts a short run from a long one, which removes the cost of starting the client."""
     counts = []
     for batches in (1, 1 + BATCHES[workload]):
-        control_servers(cluster, "--zero")
-        run(cluster, [*CALLGRIND, client, workload, str(batches)])
-        of_client = take_count(cluster)
-        control_servers(cluster, "--dump")
-        counts.append((take_count(cluster), of_client))
+        command = [client, workload, str(batches)]
+        runs = [count_run(cluster, command) for _ in range(RUNS[workload])]
+        counts.append(map(min, zip(*runs)))
     return [round((long - short) / BATCHES[workload] / BATCH) for short, long in zip(*counts)]
 
 
@@ -84,7 +92,7 @@ def main():
     for workload, (of_servers, of_client) in counts.items():
         print(f"{workload}: {totals[workload]:,} instructions ({of_servers:,} in the servers, "
               f"{of_client:,} in the client), {100 * changes[workload]:+.1f} % from the baseline")
-    return 1 if any(changes[workload] > TOLERANCE[workload] for workload in changes) else 0
+    return 1 if max(changes.values()) > TOLERANCE else 0
 
 
 if __name__ == "__main__":
