@@ -62,16 +62,16 @@ void Collection::Erase(Tree tree, uint64_t rank, uint64_t count) {
 }
 
 uint64_t Collection::CountErasable(Span span) {
-  constexpr uint64_t kMostElements = 20'000;
-  constexpr uint64_t kMostWrittenBytes = 4 << 20;
-  constexpr uint64_t kReadsPerWrite = 4;  // a deletion reads the page
+  const uint64_t most_elements = 10 * page_bytes_;
+  const uint64_t most_bytes = 2048 * page_bytes_;  // of writes
+  constexpr uint64_t kReadsPerWrite = 4;           // a deletion reads the page
   const uint64_t all = root_.trees[span.tree].Count();
   span.count =
-      std::min({span.count, all - std::min(all, span.first), kMostElements});
+      std::min({span.count, all - std::min(all, span.first), most_elements});
   // Each member of a large sorted set may be in a leaf of its own.
   const uint64_t leaf_bytes = page_bytes_ + BytesToDeletePage();
   const bool scattered =
-      span.tree == kByScore && root_.last_page > kMostWrittenBytes / leaf_bytes;
+      span.tree == kByScore && root_.last_page > most_bytes / leaf_bytes;
   uint64_t bytes = 0;
   uint64_t n = 0;
   bool lacks_pages = false;
@@ -88,7 +88,7 @@ uint64_t Collection::CountErasable(Span span) {
                element.page != 0) {
       bytes += BytesToDeletePage() + element.count / kReadsPerWrite;
     }
-    if (n > 0 && bytes > kMostWrittenBytes) break;
+    if (n > 0 && bytes > most_bytes) break;
   }
   const bool repeats = lacks_pages && fault_.empty() && pages_.AwaitPages();
   return repeats ? CountErasable(span) : n;

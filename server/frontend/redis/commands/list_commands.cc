@@ -75,47 +75,44 @@ void RunPop(KeyContext& c) {
 
 void RunLLen(KeyContext& c) { ReplyWithSize(c, ValueType::kList); }
 
-// Null after replying with an error.
-Collection* OpenListRange(KeyContext& c, Collection::Span* span) {
+void RunLRange(KeyContext& c) {
   int64_t start = 0;
   int64_t stop = 0;
-  if (!c.ReadInteger(2, &start) || !c.ReadInteger(3, &stop)) return nullptr;
-  Collection* const list = c.Open(1, ValueType::kList);
-  if (list != nullptr) *span = SpanOfIndexes(start, stop, list->size());
-  return list;
-}
-
-void RunLRange(KeyContext& c) {
-  Collection::Span span;
-  if (Collection* const list = OpenListRange(c, &span)) {
-    ReplyWithElements(c, *list, span);
+  if (!c.ReadInteger(2, &start) || !c.ReadInteger(3, &stop)) return;
+  if (Collection* const list = c.Open(1, ValueType::kList)) {
+    ReplyWithElements(c, *list, SpanOfIndexes(start, stop, list->size()));
   }
 }
 
+// The list may change between the parts of a large trim. So an index keeps the
+// end that it counts from, and the side that needs no adjustment goes first.
 void RunLTrim(KeyContext& c) {
-  Collection::Span kept;
-  Collection* const list = OpenListRange(c, &kept);
+  int64_t start = 0;
+  int64_t stop = 0;
+  if (!c.ReadInteger(2, &start) || !c.ReadInteger(3, &stop)) return;
+  Collection* const list = c.Open(1, ValueType::kList);
   if (list == nullptr) return;
+  const Collection::Span kept = SpanOfIndexes(start, stop, list->size());
   if (kept.count == 0) {
     c.keys().Delete(c.Key(1));
     return c.reply().Ok();
   }
-  const uint64_t all = list->size() - kept.count;
-  const uint64_t front = c.PartOfRemoval(*list, {.count = kept.first});
-  const Collection::Span back{.first = kept.first + kept.count,
-                              .count = front < kept.first ? 0 : all - front,
-                              .reverse = true};
-  const uint64_t part = front + c.PartOfRemoval(*list, back);
-  // Those that are pushed meanwhile stay.
-  const uint64_t after = all - kept.first - (part - front);
-  list->Erase(Collection::kMain, kept.first + kept.count + after, part - front);
+  const uint64_t end = kept.first + kept.count;
+  const uint64_t after = list->size() - end;
+  uint64_t front = c.PartOfRemoval(*list, {.count = kept.first});
+  uint64_t back =
+      c.PartOfRemoval(*list, {.first = end, .count = after, .reverse = true});
+  if (start < 0 && front < kept.first) back = 0;
+  if (start >= 0 && back < after) front = 0;
+  list->Erase(Collection::kMain, list->size() - back, back);
   list->Erase(Collection::kMain, 0, front);
-  if (part == all) return c.reply().Ok();
-  const uint64_t first = kept.first - front;
+  if (front == kept.first && back == after) return c.reply().Ok();
+  if (start >= 0) start -= static_cast<int64_t>(front);
+  stop += stop < 0 ? static_cast<int64_t>(back) : -static_cast<int64_t>(front);
   c.ContinueRemoval(
-      {c[0], c[1], absl::StrCat(first),
-       all == kept.first ? "-1" : absl::StrCat(first + kept.count - 1)},
-      part);
+      {c[0], c[1], front == kept.first ? "0" : absl::StrCat(start),
+       back == after ? "-1" : absl::StrCat(stop)},
+      front + back);
 }
 
 // None after replying with an error, and the size if there is no such element.

@@ -177,9 +177,14 @@ void RunZRemRange(KeyContext& c) {
   for (const std::string& member : members) kv::EraseMember(*set, member);
   if (span.count == all) return c.reply().Count(c.removed_before() + all);
   Arguments rest = c.call().arguments;
-  if (kBy == By::kRank) {
-    rest[2] = absl::StrCat(span.first);
-    rest[3] = absl::StrCat(span.first + all - span.count - 1);
+  // The set may change meanwhile, so an index keeps the end that it counts
+  // from.
+  int64_t start = 0;
+  int64_t stop = 0;
+  if (kBy == By::kRank && c.ReadInteger(2, &start) && c.ReadInteger(3, &stop)) {
+    const auto removed = static_cast<int64_t>(span.count);
+    if (start < 0) rest[2] = absl::StrCat(start + removed);
+    if (stop >= 0) rest[3] = absl::StrCat(stop - removed);
   }
   c.ContinueRemoval(std::move(rest), span.count);
 }

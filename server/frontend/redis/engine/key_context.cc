@@ -74,6 +74,7 @@ uint64_t KeyContext::PartOfRemoval(kv::Collection& all,
 }
 
 void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {
+  reply_.Ok();  // is not sent, but each job of a Lua process must have a reply
   pass_.rest = call_;
   pass_.rest->arguments = std::move(rest);
   pass_.rest->removed = removed_before() + removed;

@@ -56,6 +56,68 @@ TEST_F(QueueTest, AReadSeesATreeOfOneInstant) {
   }
 }
 
+class TrimTest : public QueueTest {
+ protected:
+  // Each takes several parts to empty.
+  void FillSet() {
+    std::string add = "ZADD z";
+    for (int n = 0; n < 3000; ++n) absl::StrAppend(&add, " ", n, " ", n);
+    Other("DEL z");
+    Other(add);
+  }
+  void FillList() {
+    std::string push = "RPUSH q";
+    for (int n = 0; n <= 4500; ++n) absl::StrAppend(&push, " ", n);
+    Other("DEL q");
+    Other(push);
+  }
+
+  // Has `change` done to the store after the first part of `trim`.
+  void TrimDuring(const std::string& trim, const std::string& change) {
+    const auto before = backend_.keys;
+    Other(change);
+    const auto after = std::exchange(backend_.keys, before);
+    bool wrote = false;
+    bool changed = false;
+    backend_.intercept = [&](const kv::Request& request) {
+      if (wrote && !std::exchange(changed, true)) backend_.keys = after;
+      wrote = wrote || request.IsWrite();
+      return std::optional<kv::Result>();
+    };
+    Run(*client_, trim);
+    backend_.intercept = nullptr;
+    EXPECT_TRUE(changed);
+  }
+};
+
+TEST_F(TrimTest, IndexesOfEitherSignSurviveTheParts) {
+  for (const char* range :
+       {"2200 2201", "2200 -2300", "-2301 2201", "-2301 -2300"}) {
+    FillList();
+    EXPECT_EQ(Other(absl::StrCat("LTRIM q ", range)), "+OK");
+    EXPECT_EQ(Other("LRANGE q 0 -1"), "*2 $4 2200 $4 2201") << range;
+  }
+  for (const char* range : {"1 2998", "1 -2", "-2999 2998", "-2999 -2"}) {
+    FillSet();
+    EXPECT_EQ(Other(absl::StrCat("ZREMRANGEBYRANK z ", range)), ":2998");
+    EXPECT_EQ(Other("ZRANGE z 0 -1"), "*2 $1 0 $4 2999") << range;
+  }
+}
+
+TEST_F(TrimTest, ALaterPartRemovesOnlyWhatTheCommandAsksFor) {
+  for (const char* trim : {"LTRIM q -1000 -1", "LTRIM q 0 999"}) {
+    FillList();
+    TrimDuring(trim, trim);
+    EXPECT_EQ(Other("LLEN q"), ":1000") << trim;
+  }
+  for (const char* trim :
+       {"ZREMRANGEBYRANK z 0 -1001", "ZREMRANGEBYRANK z 1000 -1"}) {
+    FillSet();
+    TrimDuring(trim, trim);
+    EXPECT_EQ(Other("ZCARD z"), ":1000") << trim;
+  }
+}
+
 // A read that reserves does not confirm the leadership.
 TEST_F(QueueTest, AScriptThatWritesNothingIgnoresADeposedLeader) {
   Other("SET k new");
