@@ -12,8 +12,8 @@ namespace {
 constexpr char kImportHelp[] =
     "Reads the output of `kv739 export`, `kv739 --json scan`, `consul kv "
     "export` or `etcdctl get "
-    "--prefix '' -w json`; CSV with the columns key and value; or the strings "
-    "and hashes of a running Redis or Valkey at "
+    "--prefix '' -w json`; CSV with the columns key and value; or the keys "
+    "of a running Redis or Valkey at "
     "redis://[USER@]HOST[:PORT][/DATABASE] (rediss:// for TLS). A file or a "
     "Redis is validated before the first "
     "write. A pipe is imported up to its first bad line. Lines with the same "

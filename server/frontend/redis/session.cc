@@ -319,7 +319,7 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
     reply = FailedExec(job.calls.size(), std::move(reply));
   } else if (reply[0] == '-' && !job.calls.empty() &&
              job.calls[0].removed > 0) {
-    reply = absl::StrCat("-UNKNOWN the removal stopped after ",
+    reply = absl::StrCat("-UNKNOWN the removal stopped after at least ",
                          *job.calls[0].removed, " elements: ", reply.substr(1));
   }
   output_->Add(std::move(reply));
