@@ -33,6 +33,7 @@ void Values(absl::string_view bytes) {
     kv::ValidateTransaction(*transaction).IgnoreError();
     std::string again;
     kv::AppendTransaction(*transaction, &again);
+    kv::AppendReceipts(*transaction, &again);
     KV739_FUZZ_CHECK(again == bytes, "another transaction");
   }
   if (const auto control = kv::DecodeControl(bytes)) {
