@@ -62,7 +62,9 @@ class RestoreRun {
     result_.keys = survey->keys;
     result_.bytes = survey->bytes;
     result_.expired = survey->expired;
-    result_.version_floor = source_.VersionFloor(target_.facts());
+    const auto floor = source_.VersionFloor(target_.facts());
+    if (!floor.ok()) return floor.status();
+    result_.version_floor = *floor;
     if (options_.with_tokens && options_.dry_run) {
       result_.tokens = source_.chain().tokens.size();
     }

@@ -363,7 +363,8 @@ absl::Status RestoreSource::ForEach(
   });
 }
 
-kv::Version RestoreSource::VersionFloor(const kv::ClusterFacts& target) {
+absl::StatusOr<kv::Version> RestoreSource::VersionFloor(
+    const kv::ClusterFacts& target) {
   if (KV739_PLANTED(B6_floor_left_out)) return 0;
   // The cluster's own versions are above those of its past.
   if (chain_.head.generation == target.generation)
@@ -375,7 +376,16 @@ kv::Version RestoreSource::VersionFloor(const kv::ClusterFacts& target) {
   const std::vector<FileName> last = catalog_.LastManifests();
   if (!last.empty() && last.front().ToString() != point_.manifest) {
     const absl::StatusOr<Chain> newest = repository_->LoadChain(last.front());
-    if (newest.ok()) ms = std::max(ms, VersionMillisNow(*newest, now));
+    if (newest.ok()) {
+      ms = std::max(ms, VersionMillisNow(*newest, now));
+    } else if (absl::IsUnavailable(newest.status())) {
+      return newest.status();
+    } else {
+      environment_->OnWarning(absl::StrCat(
+          "the backup's latest versions are unknown: ",
+          newest.status().message(),
+          "; if versions jumped after this point, pass --version-floor"));
+    }
   }
   ms =
       std::min(ms + kOneDayMs, kv::kMaxVersionFloor >> kv::kVersionCounterBits);

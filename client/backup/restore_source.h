@@ -59,7 +59,7 @@ class RestoreSource {
       uint32_t first_slot,
       absl::FunctionRef<absl::Status(const RestoredKey&)> visit);
   // Above all versions that the backup's cluster can have given.
-  kv::Version VersionFloor(const kv::ClusterFacts& target);
+  absl::StatusOr<kv::Version> VersionFloor(const kv::ClusterFacts& target);
 
  private:
   RestoreSource(Environment* environment, Repository* repository,

@@ -51,8 +51,8 @@ void WarnOfGap(const FileName& point, const PointChoice& choice,
 
 // A failed comparison ends its chain, and puts the points after the last good
 // one in doubt.
-void WarnOfMismatch(Repository* repository, const Catalog& catalog,
-                    const FileName& point, const Warn& warn) {
+absl::Status WarnOfMismatch(Repository* repository, const Catalog& catalog,
+                            const FileName& point, const Warn& warn) {
   bool failed = false;
   uint64_t matched_unix_ms = 0;
   const auto visit = [&](const StoredManifest& stored) {
@@ -61,15 +61,17 @@ void WarnOfMismatch(Repository* repository, const Catalog& catalog,
     return !stored.verified_unix_ms;
   };
   for (const FileName& last : catalog.LastManifests()) {
-    // The point may not need the manifests that cannot be read.
-    if (last.chain == point.chain)
-      repository->WalkBack(last, visit).IgnoreError();
+    if (last.chain != point.chain) continue;
+    // The point may not need the manifests that are corrupt.
+    absl::Status status = repository->WalkBack(last, visit);
+    if (absl::IsUnavailable(status)) return status;
   }
-  if (!failed || point.unix_ms <= matched_unix_ms) return;
+  if (!failed || point.unix_ms <= matched_unix_ms) return absl::OkStatus();
   warn(absl::StrCat(
       DescribePoint(point),
       " may be wrong: its chain failed the next comparison with the replicas; "
       "`kv739 backup verify` names the newest intact point"));
+  return absl::OkStatus();
 }
 
 class Verifier {
@@ -299,8 +301,9 @@ absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
     }
     if (!skips) {
       WarnOfGap(*name, choice, warn);
-      WarnOfMismatch(repository, catalog, *name, warn);
-      return name;
+      const absl::Status status =
+          WarnOfMismatch(repository, catalog, *name, warn);
+      return status.ok() ? name : status;
     }
     for (Catalog::File& file : catalog.files) {
       if (file.name.number == name->number && file.name.IsManifest())

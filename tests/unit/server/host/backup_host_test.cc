@@ -231,6 +231,31 @@ TEST_F(BackupHostTest, RestoresIntoAnotherShapeWithHigherVersions) {
             old_version + (uint64_t{86'000'000} << kv::kVersionCounterBits));
 }
 
+// Later manifests decide the version floor, and whether the point is suspect.
+TEST_F(BackupHostTest, RestoreSkipsNoFileThatIsUnavailable) {
+  BackupSite source(1, 1);
+  source.Fill("k", 3);
+  options_.keep_feed = true;
+  const backup::RestoreOptions first{
+      .point = {.number = Create(source).value().point.number},
+      .dry_run = true};
+  source.Fill("later", 3);
+  ASSERT_TRUE(Create(source).ok());
+
+  BackupSite target(2, 1);
+  int reads = 0;
+  int failing = 0;
+  storage_.before = [&](backup::MemoryStorage::Call, const std::string& name) {
+    return ++reads == failing ? absl::UnavailableError(name) : absl::OkStatus();
+  };
+  ASSERT_TRUE(Restore(target, first).ok());
+  for (failing = reads; failing > 0; --failing) {
+    reads = 0;
+    EXPECT_TRUE(absl::IsUnavailable(Restore(target, first).status()))
+        << failing;
+  }
+}
+
 TEST_F(BackupHostTest, IncrementalBackupOutlastsTheRetentionAndAMove) {
   HostOptions options;
   options.feed.keep_ms = 1000;
