@@ -122,9 +122,13 @@ std::vector<Watcher::Call> Watcher::TakeCalls() {
       Subscribe(&calls);
       break;
     case Phase::kListing:
-      if (calls_.empty() && queued_.empty() && !HasEntry()) {
-        AddCall(kNoGroup, listing_->NextRequest(), &calls);
-      }
+      if (!queued_.empty()) break;
+      listing_->RequestPages(
+          [&](Request request) {
+            AddCall(kNoGroup, std::move(request), &calls);
+            return calls.back().id;
+          },
+          [this](uint64_t id) { return calls_.contains(id); });
       break;
     case Phase::kFollowing:
       for (const auto& [group, feed] : feeds_) Poll(group, &calls);
@@ -204,7 +208,7 @@ void Watcher::OnResult(uint64_t id, Result result) {
   } else if (phase_ != Phase::kListing) {
     OnAnswer(group, std::move(result.value));
   } else if (result.page != nullptr) {
-    OnPage(result.page);
+    OnPage(id, result.page);
   } else {
     Fail(MalformedAnswer(), /*ends=*/true);
   }
@@ -287,7 +291,8 @@ void Watcher::Begin(std::map<GroupId, Version> serials) {
   phase_ = lists_ ? Phase::kListing : Phase::kFollowing;
   if (lists_) {
     listing_.emplace(options_.prefix, options_.exact, topology_.function,
-                     hidden_bytes_ + 1, options_.pages.get());
+                     topology_.groups.size(), hidden_bytes_ + 1,
+                     options_.pages.get());
   }
   AddFeeds();
 }
@@ -301,8 +306,9 @@ void Watcher::AddFeeds() {
   }
 }
 
-void Watcher::OnPage(const std::shared_ptr<const ScanPage>& page) {
-  listing_->Add(page);
+void Watcher::OnPage(uint64_t call,
+                     const std::shared_ptr<const ScanPage>& page) {
+  listing_->Add(call, page);
   if (!listing_->scanned()) return;
   phase_ = Phase::kFollowing;
   if (KV739_PLANTED(W6_list_before_subscribe)) {
@@ -455,15 +461,16 @@ void Watcher::Reached(GroupId group, Version serial) {
 }
 
 std::optional<WatchEvent> Watcher::NextEntry() {
-  if (std::optional<ScanPage::Entry> entry = listing_->TakeEntry()) {
-    return WatchEvent{std::move(entry->item()), WatchEvent::Kind::kPut,
-                      /*listed=*/true, entry->key.substr(hidden_bytes_)};
+  std::optional<ScanPage::Entry> entry = listing_->TakeEntry();
+  if (phase_ == Phase::kFollowing && !listing_->scanned()) {
+    // A page was evicted. No feed has advanced yet.
+    phase_ = Phase::kListing;
+    feeds_.clear();
+    calls_.clear();
   }
-  // No feed has advanced yet.
-  phase_ = Phase::kListing;
-  feeds_.clear();
-  calls_.clear();
-  return std::nullopt;
+  if (!entry) return std::nullopt;
+  return WatchEvent{std::move(entry->item()), WatchEvent::Kind::kPut,
+                    /*listed=*/true, entry->key.substr(hidden_bytes_)};
 }
 
 std::optional<WatchEvent> Watcher::Next() {

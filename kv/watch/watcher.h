@@ -129,7 +129,7 @@ class Watcher {
   void OnFailure(raft::GroupId group, Result result);
   void OnAnswer(raft::GroupId asked, std::string bytes);
   void OnLocated(const FeedAnswer& answer);
-  void OnPage(const std::shared_ptr<const ScanPage>& page);
+  void OnPage(uint64_t call, const std::shared_ptr<const ScanPage>& page);
   bool HasEntry() const { return listing_ && listing_->HasEntry(); }
   std::optional<WatchEvent> NextEntry();
   void Begin(std::map<raft::GroupId, Version> serials);

@@ -1,8 +1,10 @@
 // The events that watches have fetched: their memory, and their order.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -113,6 +115,93 @@ TEST_F(WatchPagesTest, AnEvictedListingContinuesAtItsFirstUnreadKey) {
   EXPECT_EQ(event.version, 2U);
   EXPECT_EQ(slow->Next().value().kind, WatchEvent::Kind::kSynced);
 }
+
+// 20 groups take turns with three slots each. The parameter is the pool's
+// limit.
+class LargeListingTest : public ::testing::TestWithParam<size_t> {
+ protected:
+  static constexpr uint32_t kGroups = 20;
+  static constexpr uint32_t kRun = 3;
+  static constexpr uint32_t kPages = kSlotCount / kRun;
+
+  static raft::GroupId OwnerOf(uint32_t slot) {
+    return raft::GroupId(slot / kRun % kGroups);
+  }
+  Result Scan(const ScanRequest& scan) const {
+    const uint32_t end = std::min((scan.slot / kRun + 1) * kRun, kSlotCount);
+    Result result;
+    result.page =
+        std::make_shared<ScanPage>(ScanPage{.group = OwnerOf(scan.slot),
+                                            .serial = 1,
+                                            .more = end < kSlotCount,
+                                            .next_slot = end});
+    for (auto key = keys_.lower_bound({scan.slot, scan.from});
+         key != keys_.end() && key->first < end; ++key) {
+      result.page->entries.push_back(
+          {{std::string(2000, 'x'), 1}, key->second});
+    }
+    return result;
+  }
+  static Result Subscribe(raft::GroupId group) {
+    FeedAnswer answer{
+        .group = group,
+        .map_epoch = 1,
+        .topology = Topology{.next_group = raft::GroupId(kGroups)},
+        .serial = 1,
+        .served = std::string(kSlotCount / 8, 0)};
+    for (uint32_t n = 0; n < kGroups; ++n) {
+      answer.topology->groups.push_back({raft::GroupId(n)});
+    }
+    for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
+      char& byte = answer.served[slot / 8];
+      if (OwnerOf(slot) == group)
+        byte = static_cast<char>(byte | 1 << slot % 8);
+    }
+    Result result;
+    AppendFeedAnswer(answer, &result.value);
+    return result;
+  }
+
+  std::set<std::pair<uint32_t, std::string>> keys_;  // with their slots
+};
+
+TEST_P(LargeListingTest, ListsEachKeyOnceInFewRoundTrips) {
+  std::multiset<std::string> expected;
+  for (int n = 0; n < 10'000; ++n) {
+    const std::string key = absl::StrCat("k", n);
+    keys_.emplace(HashSlotOf(key), key);
+    expected.insert(key);
+  }
+  const auto watcher =
+      Watcher::Create(
+          {.list = true, .pages = std::make_shared<PagePool>(GetParam())})
+          .value();
+  std::multiset<std::string> listed;
+  bool synced = false;
+  uint32_t rounds = 0;
+  for (; !synced && rounds < 2 * kPages; ++rounds) {
+    for (const Watcher::Call& call : watcher->TakeCalls()) {
+      const Request& request = call.request;
+      watcher->OnResult(
+          call.id,
+          request.scan != nullptr
+              ? Scan(*request.scan)
+              : Subscribe(request.to_group ? request.group : raft::GroupId(0)));
+    }
+    while (const auto event = watcher->Next()) {
+      synced = event->kind == WatchEvent::Kind::kSynced;
+      if (!synced) listed.insert(event->key);
+    }
+  }
+  EXPECT_TRUE(synced);
+  EXPECT_EQ(listed, expected);
+  if (GetParam() >= kMaxScanBytes) {
+    EXPECT_LT(rounds, kPages / 8);
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Pools, LargeListingTest,
+                         ::testing::Values(1, 50'000, kMaxScanBytes));
 
 TEST_F(WatchPagesTest, ResumingForEachEventStarvesNoGroup) {
   pool_ = nullptr;
