@@ -160,14 +160,16 @@ absl::Status ParseOperation(const nlohmann::ordered_json& json,
   return status;
 }
 
-void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object) {
+void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
+                   const char* type_field) {
   kv::ForEachAttribute(item, [&](kv::Option option, auto value) {
     (*object)[kv::Describe(option).name] = value;
     if (option == kv::Option::kTtl) {
       (*object)["expiry"] = absl::StrCat(item.expiry);
     }
   });
-  if (kv::IsCollection(item.type)) (*object)["type"] = kv::NameOf(item.type);
+  if (kv::IsCollection(item.type))
+    (*object)[type_field] = kv::NameOf(item.type);
 }
 
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,

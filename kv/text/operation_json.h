@@ -34,7 +34,8 @@ absl::Status ReadOptions(const nlohmann::ordered_json& object, kv::Step* step);
 absl::Status ParseOperation(const nlohmann::ordered_json& json, kv::Step* step);
 
 // What the item has beside its value and version.
-void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object);
+void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
+                   const char* type_field = "type");
 
 // Batches were released with a number in `version`.
 enum class VersionAs : uint8_t { kNumber, kString };

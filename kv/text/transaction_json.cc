@@ -141,7 +141,7 @@ nlohmann::ordered_json WatchEventJson(const kv::WatchEvent& event) {
   json["key"] = ValueJson(event.key);
   if (exists) json["value"] = ValueJson(event.value);
   json["version"] = absl::StrCat(event.version);
-  AddAttributes(event, &json);
+  AddAttributes(event, &json, "value_type");
   if (event.listed) json["listed"] = true;
   return json;
 }

@@ -27,7 +27,8 @@ nlohmann::ordered_json TransactionResultJson(
     const kv::Transaction& transaction, const kv::TransactionResult& result);
 
 // {"type": "put", "key": ..., "value": ..., "version": ...}, with "ttl_ms" and
-// "expiry" if the key expires, and "listed": true in a listing.
+// "expiry" if the key expires, "value_type" for a collection, and "listed":
+// true in a listing.
 nlohmann::ordered_json WatchEventJson(const kv::WatchEvent& event);
 
 }  // namespace kv739

@@ -73,6 +73,14 @@ TEST(TransactionJson, ErrorsNameThePart) {
   }
 }
 
+TEST(WatchEventJson, ACollectionKeepsTheTypeOfItsEvent) {
+  kv::WatchEvent event{{"", 7}, kv::WatchEvent::Kind::kPut, false, "k"};
+  event.type = kv::ValueType::kList;
+  EXPECT_EQ(WatchEventJson(event).dump(),
+            R"({"type":"put","key":"k","value":"","version":"7",)"
+            R"("value_type":"list"})");
+}
+
 TEST(WatchEventJson, HasOnlyTheFieldsOfItsType) {
   using Kind = kv::WatchEvent::Kind;
   EXPECT_EQ(
