@@ -469,6 +469,7 @@ std::optional<WatchEvent> Watcher::NextEntry() {
     calls_.clear();
   }
   if (!entry) return std::nullopt;
+  if (IsCollection(entry->type)) entry->value.clear();  // as in a feed's events
   return WatchEvent{std::move(entry->item()), WatchEvent::Kind::kPut,
                     /*listed=*/true, entry->key.substr(hidden_bytes_)};
 }

@@ -116,6 +116,20 @@ TEST_F(WatchPagesTest, AnEvictedListingContinuesAtItsFirstUnreadKey) {
   EXPECT_EQ(slow->Next().value().kind, WatchEvent::Kind::kSynced);
 }
 
+TEST_F(WatchPagesTest, AListedCollectionHasNoValue) {
+  const auto watcher =
+      Watcher::Create({.prefix = "k", .exact = true, .list = true}).value();
+  Serve(watcher.get());
+  Result result;
+  result.page = std::make_shared<ScanPage>();
+  result.page->entries.push_back({{"root", 1}, "k"});
+  result.page->entries.back().type = ValueType::kList;
+  watcher->OnResult(watcher->TakeCalls().at(0).id, std::move(result));
+  const WatchEvent event = watcher->Next().value();
+  EXPECT_EQ(event.type, ValueType::kList);
+  EXPECT_EQ(event.value, "");
+}
+
 // 20 groups take turns with three slots each. The parameter is the pool's
 // limit.
 class LargeListingTest : public ::testing::TestWithParam<size_t> {
