@@ -208,10 +208,15 @@ absl::Status Cluster::StartOnce() {
   absl::Status leaders = WaitForLeaders();
   if (!leaders.ok()) return leaders;
   // One that has not begun may not begin without those that a test stops.
+  // A server reports itself healthy a few ticks after it learns of its leaders.
   for (int i = 0; i < size(); ++i) {
-    if (!Eventually([&] { return Status(i).ok(); })) {
+    const bool healthy = Eventually([&] {
+      const auto status = Status(i);
+      return status.ok() && status->healthy();
+    });
+    if (!healthy) {
       return absl::DeadlineExceededError(
-          absl::StrCat("server ", i, " does not serve"));
+          absl::StrCat("server ", i, " is not healthy"));
     }
   }
   return absl::OkStatus();
