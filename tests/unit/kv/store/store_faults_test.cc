@@ -215,7 +215,9 @@ absl::Status PutAndFlush(Engine* engine, int number) {
   const auto batch = engine->NewBatch();
   batch->Put(absl::StrCat("k", number % 10), absl::StrCat(number));
   batch->Delete(absl::StrCat("k", (number + 1) % 10));
-  absl::Status status = engine->Apply(batch.get());
+  // Apply() rejects a batch while compactions are behind; Flush() awaits them.
+  absl::Status status = engine->Flush();
+  if (status.ok()) status = engine->Apply(batch.get());
   return status.ok() ? engine->Flush() : status;
 }
 
@@ -259,7 +261,8 @@ TEST(StoreFaults, WithLowMemoryCompactionsContinueInPartOfTheReserve) {
     ASSERT_TRUE(store.Open(std::make_shared<FaultyFiles>(), options).ok());
     store.files()->SetFreeBytes(free_mib << 20);
     for (int i = 0; i < kWrites; ++i) {
-      ASSERT_TRUE(PutAndFlush(store.get(), i).ok());
+      const absl::Status status = PutAndFlush(store.get(), i);
+      ASSERT_TRUE(status.ok()) << status << " at " << i;
     }
     EXPECT_EQ(store->backlog() == Backlog::kNoSpace, free_mib == 60);
     EXPECT_EQ(TableFiles(store.path() + "/db") >= kWrites, free_mib == 60);
