@@ -47,9 +47,9 @@ deep_pieces() {
     coverage) echo 'coverage all ./run coverage' ;;
     lint) echo 'lint all ./run lint --all' ;;
     no-unity) echo 'no-unity all ./run build no-unity' ;;
-    long)
+    long) # --verbose keeps the figures of a test that passes
       ctest --preset release --show-only --label-regex '^long$' |
-        sed -nE 's|^ *Test +#[0-9]+: (.*)|long \1 ./run test --tests-regex ^\1$|p'
+        sed -nE 's|^ *Test +#[0-9]+: (.*)|long \1 ./run test --verbose --tests-regex ^\1$|p'
       ;;
   esac
 }
