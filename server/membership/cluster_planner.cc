@@ -107,6 +107,7 @@ void ClusterPlanner::Remember(const View& view) {
     space_read_at_ = view.now;
   }
   epoch_ = map.epoch;
+  spares_ = map.Spares();
   lost_ = std::move(lost);
   std::vector<raft::GroupId> keep = few_;
   for (raft::GroupId id : lost_) {
@@ -268,7 +269,7 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
   const kv::ClusterMap& map = view.map;
   std::vector<raft::NodeId> open;
   std::vector<uint64_t> times;
-  for (raft::NodeId spare : map.Spares()) {
+  for (raft::NodeId spare : spares_) {
     if (map.FindNode(spare)->set_free || !view.is_there(spare)) continue;
     times.push_back(view.waits.Spare(spare));
     if (times.back() >= options_.calm_ticks) open.push_back(spare);

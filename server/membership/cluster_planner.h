@@ -187,7 +187,8 @@ class ClusterPlanner {
   PlannerStatus status_;
   raft::Term term_;
   uint64_t elected_at_ = 0;
-  uint64_t epoch_ = 0;  // of the map that was looked at last
+  uint64_t epoch_ = 0;                // of the map that was looked at last
+  std::vector<raft::NodeId> spares_;  // of that map
   std::vector<raft::GroupId> lost_;
   std::optional<uint64_t> evened_at_;  // sizes were looked at
   uint64_t worked_at_ = 0;             // work was looked at for few_
