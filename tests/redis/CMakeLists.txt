@@ -19,7 +19,10 @@ kv739_redis_test(redis_differential_long "integration;long" differential.py
 kv739_redis_test(redis_faults fault faults.py Faults)
 kv739_redis_test(redis_faults_check fault faults.py PlantedFaults)
 kv739_redis_test(redis_faults_long "fault;long" faults.py --kills 45 Faults)
-kv739_redis_test(redis_queues fault queues.py)
+kv739_redis_test(redis_queues fault queues.py Queues FullDisk)
+kv739_redis_test(redis_largest_commands "integration;serial" queues.py LargestCommands)
+# They must meet the default deadline, which needs two cores.
+set_tests_properties(redis_largest_commands PROPERTIES RUN_SERIAL ON)
 kv739_redis_test(redis_at_leader fault at_leader.py)
 kv739_redis_test(redis_messages integration messages.py)
 kv739_redis_test(redis_collections integration stored_collections.py)

@@ -14,7 +14,7 @@ import servers
 from fixture import OPTIONS, wait_for
 
 
-class Queues(unittest.TestCase):
+class ThreeGroups(unittest.TestCase):
     cluster: fixture.Cluster
 
     @classmethod
@@ -24,6 +24,28 @@ class Queues(unittest.TestCase):
     def connect(self, server: int) -> resp.Connection:
         return self.enterContext(resp.Connection(self.cluster.redis_ports[server % 5]))
 
+
+class LargestCommands(ThreeGroups):
+    def test_the_largest_commands_succeed(self) -> None:
+        client, large = self.connect(2), b"x" * 1_024_000
+        self.assertEqual(client.call("RPUSH", "large", *[large] * 16), 16)
+        for other in ("a", "b", "c"):  # most are in another group
+            self.assertEqual(client.pipeline(("MULTI",), ("SET", other, 1), ("DEL", "large"),
+                                             ("RPUSH", "large", *[large] * 16), ("EXEC",))[-1],
+                             [resp.OK, 1, 16])
+        self.assertEqual(client.call("RPUSH", "large", *[large] * 17).code, "ERR")
+        self.assertEqual(client.call("DEL", "large", *(b"%04096d" % n for n in range(5000))), 1)
+        script = "for n = 1, 6005 do redis.call('incr', 'n' .. n) end return 1"
+
+        def elections() -> int:  # a transfer of leadership is none
+            return sum(server.output().count("election timeout")
+                       for server in self.cluster.servers.values())
+        before = elections()
+        self.assertEqual(client.call("EVAL", script, 0), 1)
+        self.assertEqual(elections(), before)
+
+
+class Queues(ThreeGroups):
     def together(self, count: int, work: Callable[[resp.Connection, int], None]) -> None:
         with ThreadPoolExecutor(count) as pool:
             list(pool.map(work, map(self.connect, range(count)), range(count)))
@@ -66,24 +88,6 @@ class Queues(unittest.TestCase):
         self.together(10, work)
         for server in self.cluster.servers.values():
             self.assertNotIn("runs scripts failed", server.output())
-
-    def test_the_largest_commands_succeed(self) -> None:
-        client, large = self.connect(2), b"x" * 1_024_000
-        self.assertEqual(client.call("RPUSH", "large", *[large] * 16), 16)
-        for other in ("a", "b", "c"):  # most are in another group
-            self.assertEqual(client.pipeline(("MULTI",), ("SET", other, 1), ("DEL", "large"),
-                                             ("RPUSH", "large", *[large] * 16), ("EXEC",))[-1],
-                             [resp.OK, 1, 16])
-        self.assertEqual(client.call("RPUSH", "large", *[large] * 17).code, "ERR")
-        self.assertEqual(client.call("DEL", "large", *(b"%04096d" % n for n in range(5000))), 1)
-        script = "for n = 1, 6005 do redis.call('incr', 'n' .. n) end return 1"
-
-        def elections() -> int:  # a transfer of leadership is none
-            return sum(server.output().count("election timeout")
-                       for server in self.cluster.servers.values())
-        before = elections()
-        self.assertEqual(client.call("EVAL", script, 0), 1)
-        self.assertEqual(elections(), before)
 
     def test_many_small_writes_fit_in_one_script(self) -> None:
         client = self.connect(1)
