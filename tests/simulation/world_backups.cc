@@ -191,10 +191,11 @@ bool Backups::IsExcused(const absl::Status& status) const {
 void Backups::OnEnded(const SimProgram::Ending& ending) {
   const absl::Status& status = ending.status;
   // A retry of its last request would make it seem alive to its successor.
-  if (ending.crashed) world_->clients().front()->Crash();
+  const bool interrupted = ending.stopped && absl::IsCancelled(status);
+  if (ending.crashed || interrupted) world_->clients().front()->Crash();
   if (!ending.crashed && !status.ok()) {
     last_failure_ = status.ToString();
-    if (!(ending.stopped && absl::IsCancelled(status)) && !IsExcused(status)) {
+    if (!interrupted && !IsExcused(status)) {
       return Fail(absl::StrCat("P27 a backup fails: ", last_failure_));
     }
   }

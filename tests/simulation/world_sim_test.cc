@@ -77,6 +77,14 @@ TEST_F(WorldTest, AReleasedWriteMayWaitForATransaction) {
   EXPECT_GT(Run(options).moves_taken, 0u);
 }
 
+// A backup is stopped while it waits for its name and group 0 has no leader.
+TEST_F(WorldTest, AnInterruptedBackupDoesNotRetryAfterItsExit) {
+  Options options;
+  options.seed = 890;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).points, 0u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
