@@ -103,6 +103,10 @@ std::string Escape(absl::string_view text) {
   return escaped;
 }
 
+std::string TypePlaceholder(kv::ValueType type) {
+  return absl::StrCat("(a ", kv::NameOf(type), ")");
+}
+
 int DisplayWidth(absl::string_view text) {
   int width = 0;
   while (!text.empty()) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "kv/base/types.h"
 
 namespace kv739 {
 
@@ -21,6 +22,9 @@ bool IsUtf8(absl::string_view text);
 // The text as it may be shown in a line: control characters and bytes that are
 // not UTF-8 become \xNN, \n, \r, \t; a backslash is doubled.
 std::string Escape(absl::string_view text);
+
+// What a line shows in place of a value of this type: "(a list)".
+std::string TypePlaceholder(kv::ValueType type);
 
 // Columns on a terminal. Bytes that are not UTF-8 count one each.
 int DisplayWidth(absl::string_view text);

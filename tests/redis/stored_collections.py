@@ -112,6 +112,8 @@ class StoredCollections(unittest.TestCase):
         self.assertIn("--offset 9", page.stderr)
         self.assertEqual(self.cluster.kv739("get", "--elements", LONG.decode()).stdout, "1\n")
         self.assertEqual(self.cluster.kv739("scan", "c/").stdout, "c/z\t(a zset)\n")
+        self.assertEqual(self.cluster.kv739("watch", "c/z", "--list", "--count", "1").stdout,
+                         "put\tc/z\t(a zset)\n")
         url = f"http://127.0.0.1:{self.cluster.redis_ports[0] - 1}/v1/"
         with urllib.request.urlopen(url + "elements/c/z?offset=499") as response:
             found = json.load(response)

@@ -14,7 +14,9 @@ std::string WatchLine(const kv::WatchEvent& event, bool json) {
   std::string line = kv::NameOf(event.kind);
   if (!event.key.empty()) absl::StrAppend(&line, "\t", Escape(event.key));
   if (event.kind == Kind::kPut) {
-    absl::StrAppend(&line, "\t", Escape(event.value));
+    absl::StrAppend(&line, "\t",
+                    kv::IsCollection(event.type) ? TypePlaceholder(event.type)
+                                                 : Escape(event.value));
   } else if (event.kind == Kind::kTouched) {
     absl::StrAppend(&line, "\t", TtlText(event.ttl_ms));
   }

@@ -64,8 +64,7 @@ class KeyPrinter {
 void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
   const bool with_values = !arguments_.keys_only;
   const bool is_collection = kv::IsCollection(entry.type);
-  const std::string summary =
-      is_collection ? absl::StrCat("(a ", kv::NameOf(entry.type), ")") : "";
+  const std::string summary = is_collection ? TypePlaceholder(entry.type) : "";
   const std::string& value = is_collection ? summary : entry.value;
   std::ostream& out = context_.io.out;
   if (context_.options.json) {

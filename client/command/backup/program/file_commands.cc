@@ -204,7 +204,7 @@ std::string HistoryTable(const std::vector<KeyChange>& changes, bool color) {
     std::string value = change.value.substr(0, kValueBytes);
     if (change.value.size() > kValueBytes) value += "...";
     if (change.type != kv::ValueType::kBytes) {
-      value = absl::StrCat("(a ", kv::NameOf(change.type), ")");
+      value = TypePlaceholder(change.type);
     }
     table.Add({ChangeName(change), CutCell(change.point_before),
                DateCell(change.point_before), CutCell(change.first_point),
