@@ -2,6 +2,7 @@
 #ifndef KV739_CLIENT_COMMAND_BASE_WALK_H_
 #define KV739_CLIENT_COMMAND_BASE_WALK_H_
 
+#include <string>
 #include <utility>
 
 #include "client/api/requests.h"
@@ -19,6 +20,17 @@ inline int AdvanceWalk(kv739_client* client, int timeout_ms, kv::KeyWalk* walk,
   if (page != nullptr && result.page != nullptr)
     *page = std::move(*result.page);
   return KV739_OK;
+}
+
+// Why the count or deletion `walk` has failed with `code`.
+inline std::string WalkError(const kv::KeyWalk& walk, int code) {
+  std::string error = kv739_last_error();
+  if (code == KV739_E_TIMEOUT && walk.Next().IsRange()) {
+    error +=
+        "; large values can make a range slow: raise --timeout, or use `kv739 "
+        "del --prefix`, which only counts with --dry-run";
+  }
+  return error;
 }
 
 // Completes a kv::CollectionRun or a kv::ElementListing. `code` gets that of

@@ -108,7 +108,8 @@ int PrefixDeleter::Finish(kv::KeyWalk* walk, const char* activity) {
     if (progress.Due()) progress.Show(activity + Count(walk->keys(), "key"));
   }
   progress.Clear();
-  if (code != KV739_OK) return context_.Fail(ExitOf(code), kv739_last_error());
+  if (code != KV739_OK)
+    return context_.Fail(ExitOf(code), WalkError(*walk, code));
   if (interrupt.signal() == 0) return kOk;
   context_.io.err << "kv739: interrupted" << std::endl;
   return kSignaled + interrupt.signal();

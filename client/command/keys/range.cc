@@ -80,7 +80,8 @@ int CountRange(Context& context, const KeyBounds& bounds, bool stale) {
     if (progress.Due()) progress.Show("counting: " + Count(walk.keys(), "key"));
   }
   progress.Clear();
-  if (code != KV739_OK) return context.Fail(ExitOf(code), kv739_last_error());
+  if (code != KV739_OK)
+    return context.Fail(ExitOf(code), WalkError(walk, code));
   const std::string advice = kv::AdviceFor(walk.method());
   if (!advice.empty()) context.io.err << "kv739: note: " << advice << std::endl;
   context.Show(absl::StrCat(walk.keys(), "\n"), {{"count", walk.keys()}});

@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "absl/strings/str_cat.h"
 #include "tests/unit/command/harness.h"
 
 namespace kv739::command {
@@ -227,6 +228,16 @@ TEST(Data, AScanThatFailsSaysWhy) {
   const Ran ran = Batch("scan error-3\n");
   EXPECT_EQ(ran.exit, kUnreachable);
   EXPECT_EQ(ran.err, "kv739: the library says why\n");
+}
+
+TEST(Data, ARangeThatTimesOutNamesAFasterCommand) {
+  const std::string prefix = absl::StrCat("--prefix error", KV739_E_TIMEOUT);
+  for (const char* verb : {"range --count ", "range --delete --yes "}) {
+    const Ran ran = Batch(verb + prefix + "\n");
+    EXPECT_EQ(ran.exit, kUnreachable);
+    EXPECT_THAT(ran.err, HasSubstr("`kv739 del --prefix`")) << verb;
+  }
+  EXPECT_EQ(Batch("del " + prefix + "\n").err, "kv739: the library says why\n");
 }
 
 TEST(Data, DeleteByPrefixNeedsYesWithoutATerminal) {

@@ -106,14 +106,15 @@ std::shared_ptr<kv::ScanPage> ScanMap(const kv739_client& client,
 
 }  // namespace
 
-// Only scans, and transactions of deletes. One with the key "k/unknown" has an
-// unknown outcome.
+// Only scans, ranges without an upper bound, and transactions of deletes. One
+// with the key "k/unknown" has an unknown outcome.
 int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
             kv::Result* result) {
   *result = {};
-  if (request.IsScan()) {
-    const std::string& prefix = request.scan->prefix;
-    const int code = Failure({prefix.data(), prefix.size()});
+  if (request.IsPaged()) {
+    const std::string& start =
+        request.IsRange() ? request.scan->from : request.scan->prefix;
+    const int code = Failure({start.data(), start.size()});
     if (code != 0) result->code = kv::Code::kInternal;
     result->page = ScanMap(*handle, *request.scan);
     return code;
