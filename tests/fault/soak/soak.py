@@ -77,7 +77,9 @@ class Soak:
         deletion = self.cluster.spawn(["kv739", "del", "--prefix", "fill/", "--yes"])
         self.wait_for("deletes", lambda: deletion.poll() is not None)
         check(deletion.returncode == 0, deletion.output())
+        deleted = time.monotonic()
         self.wait_for("free space", lambda: self.cluster.free_mib() > DISK_MIB // 4)
+        print(f"space was free {time.monotonic() - deleted:.0f} s after the deletes", flush=True)
         self.wait_for_rounds()
 
     def wait_for_rounds(self):
