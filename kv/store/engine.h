@@ -265,7 +265,6 @@ struct EngineOptions {
   // For little memory. A cursor or compaction holds a block of each new file,
   // which may be a large value. So there are fewer of those and more levels.
   bool low_memory = false;
-  int compaction_nice = 0;  // of RocksDB's compaction thread; 0: unchanged
 };
 
 // RocksDB in `dir`, created when it is not there; RocksDB's own log is off,

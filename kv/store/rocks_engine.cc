@@ -8,11 +8,8 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
 #include <rocksdb/filter_policy.h>
-#include <rocksdb/listener.h>
 #include <rocksdb/sst_file_manager.h>
 #include <rocksdb/table.h>
-#include <sys/resource.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -306,21 +303,6 @@ rocksdb::BlockBasedTableOptions TableOptions(const EngineOptions& options) {
   return table;
 }
 
-// RocksDB's LowerThreadPoolCPUPriority() offers only nice 19 and SCHED_IDLE,
-// which would starve compactions on a busy server.
-class CompactionPriority : public rocksdb::EventListener {
- public:
-  explicit CompactionPriority(int nice) : nice_(nice) {}
-
-  void OnCompactionBegin(rocksdb::DB* /*db*/,
-                         const rocksdb::CompactionJobInfo& /*job*/) override {
-    (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), nice_);
-  }
-
- private:
-  const int nice_;
-};
-
 rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
                              const EngineOptions& options) {
   rocksdb::Options o;
@@ -358,10 +340,6 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
   // One flush and one compaction at a time. Several of a kind meet bugs of
   // RocksDB 7.8 (docs/internals/dependencies.md).
   o.max_background_jobs = 2;
-  if (options.compaction_nice != 0) {
-    o.listeners.push_back(
-        std::make_shared<CompactionPriority>(options.compaction_nice));
-  }
   o.sst_partitioner_factory = NewStepPartitioner();
   o.bytes_per_sync = kBytesPerSync;
   o.sst_file_manager.reset(rocksdb::NewSstFileManager(

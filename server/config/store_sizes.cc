@@ -5,7 +5,6 @@
 
 #include "kv/format/records.h"
 #include "kv/request/transaction.h"
-#include "server/base/background.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -39,7 +38,6 @@ kv::EngineOptions EngineOptionsOf(const Settings& settings) {
   // However small the buffers are, the largest transaction needs its space.
   engine_options.compaction_reserve_bytes = std::min<uint64_t>(
       settings.disk_reserve_bytes, 4 * kv::kMaxTransactionDataBytes);
-  engine_options.compaction_nice = BackgroundThread::kNice;
   return engine_options;
 }
 

@@ -1,9 +1,8 @@
-// How the store spares its disk and CPU: blocks are read together, large files
-// go at a pace, and compactions have a lower priority.
+// How the store spares its disk: blocks are read together, and large files go
+// at a pace.
 #include <gtest/gtest.h>
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
-#include <sys/resource.h>
 
 #include <array>
 #include <filesystem>
@@ -172,31 +171,6 @@ TEST_F(RocksDiskTest, OnlyLargeFilesOnARoomyDiskWaitAsTrash) {
   EXPECT_FALSE(
       files.RenameFile("", dir_.path() + "/CURRENT", {}, nullptr).ok());
   EXPECT_FALSE(becomes_trash(64 << 20));
-}
-
-TEST_F(RocksDiskTest, OnlyCompactionsGetTheLowerPriority) {
-  const int own = getpriority(PRIO_PROCESS, 0);
-  if (own == 19) GTEST_SKIP() << "there is no lower priority";
-  auto engine = OpenRocksEngine(dir_.path(), {.compaction_nice = own + 1});
-  ASSERT_TRUE(engine.ok()) << engine.status();
-  // More files than Flush() allows without a compaction.
-  for (int n = 0; n < 50; ++n) {
-    ASSERT_TRUE((*engine)->Flush().ok());
-    ASSERT_TRUE((*engine)
-                    ->ApplySorted([](Batch* batch) { batch->Put("k", "v"); })
-                    .ok());
-  }
-  std::set<std::string> lowered;
-  for (const auto& task :
-       std::filesystem::directory_iterator("/proc/self/task")) {
-    const auto id = static_cast<id_t>(std::stoul(task.path().filename()));
-    std::string name;
-    if (getpriority(PRIO_PROCESS, id) == own + 1 &&
-        std::ifstream(task.path() / "comm") >> name) {
-      lowered.insert(name);
-    }
-  }
-  EXPECT_EQ(lowered, std::set<std::string>{"rocksdb:low"});
 }
 
 }  // namespace

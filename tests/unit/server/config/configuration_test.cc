@@ -362,10 +362,6 @@ TEST_F(ConfigurationTest, WriteBuffersFitIntoTheDiskReserve) {
   EXPECT_EQ(EffectiveWriteBufferBytes(settings), settings.write_buffer_bytes);
 }
 
-TEST_F(ConfigurationTest, CompactionsHaveALowerPriorityThanRequests) {
-  EXPECT_GT(EngineOptionsOf(Settings()).compaction_nice, 0);
-}
-
 TEST_F(ConfigurationTest, BindGoesBeforeTheSettingsFile) {
   Write("s.yaml", "server:\n  bind: 10.0.0.1\n");
   const auto found =
