@@ -27,8 +27,9 @@ inline std::string WalkError(const kv::KeyWalk& walk, int code) {
   std::string error = kv739_last_error();
   if (code == KV739_E_TIMEOUT && walk.Next().IsRange()) {
     error +=
-        "; large values can make a range slow: raise --timeout, or use `kv739 "
-        "del --prefix`, which only counts with --dry-run";
+        "; large values can make a range slow: raise --timeout. If the range "
+        "is a whole prefix, `kv739 del --prefix PREFIX` deletes it faster; add "
+        "--dry-run to count instead";
   }
   return error;
 }

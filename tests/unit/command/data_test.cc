@@ -235,7 +235,7 @@ TEST(Data, ARangeThatTimesOutNamesAFasterCommand) {
   for (const char* verb : {"range --count ", "range --delete --yes "}) {
     const Ran ran = Batch(verb + prefix + "\n");
     EXPECT_EQ(ran.exit, kUnreachable);
-    EXPECT_THAT(ran.err, HasSubstr("`kv739 del --prefix`")) << verb;
+    EXPECT_THAT(ran.err, HasSubstr("`kv739 del --prefix PREFIX`")) << verb;
   }
   EXPECT_EQ(Batch("del " + prefix + "\n").err, "kv739: the library says why\n");
 }
