@@ -30,12 +30,15 @@ bool HasRoleForSomeKeys(const Principal& principal, Role role) {
 absl::Status CheckRole(const Principal& principal, Role role,
                        absl::string_view prefix) {
   if (principal.May(role, prefix)) return absl::OkStatus();
-  if (!prefix.empty()) return Lacks(principal, role, " for this key");
-  if (!HasRoleForSomeKeys(principal, role)) return Lacks(principal, role, "");
+  if (!HasRoleForSomeKeys(principal, role)) {
+    return Lacks(principal, role, prefix.empty() ? "" : " for this key");
+  }
   return absl::PermissionDeniedError(absl::StrCat(
       "\"", principal.name, "\" does not have the role ", RoleName(role),
-      " for all keys, only for a prefix; limit the request to that prefix, or "
-      "use credentials made without --prefix"));
+      prefix.empty() ? " for all keys, only for a prefix; limit the request to "
+                       "that prefix, or use credentials made without --prefix"
+                     : " for this key, only for another prefix; use "
+                       "credentials whose --prefix includes the key"));
 }
 
 }  // namespace

@@ -112,7 +112,10 @@ TEST_F(AccessTest, OperationsOfCallersWithRoles) {
     EXPECT_TRUE(absl::IsPermissionDenied(May(access, none_, operation)));
   }
   EXPECT_EQ(May(access, orders_, Ask(label::kPut, "k")).message(),
-            "\"orders\" does not have the role writer for this key; use a "
+            "\"orders\" does not have the role writer for this key, only for "
+            "another prefix; use credentials whose --prefix includes the key");
+  EXPECT_EQ(May(access, reader_, Ask(label::kPut, "k")).message(),
+            "\"reader\" does not have the role writer for this key; use a "
             "certificate or token made with --role writer");
 }
 
