@@ -15,6 +15,7 @@
 #include "client/backup/files/chain_list.h"
 #include "client/backup/files/verify.h"
 #include "kv/base/fields.h"
+#include "kv/request/redis_key_names.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -32,18 +33,23 @@ std::string InMebibytes(double bytes) {
   return absl::StrFormat("%.1f MiB", bytes / (1 << 20));
 }
 
-// `was_long`: in the backup. A new prefix must not put a key out of the reach
-// of its clients.
-absl::Status CheckLimits(const RestoredKey& key, bool was_long,
+// `old_size`: of the key in the backup. A new prefix must not put a key out of
+// the reach of its clients.
+absl::Status CheckLimits(const RestoredKey& key, size_t old_size,
                          const kv::ClusterFacts& target) {
   const kv::RequestLimits limits{.max_key_bytes = target.max_key_bytes,
                                  .max_value_bytes = target.max_value_bytes,
                                  .portable_keys = target.portable_keys,
-                                 .extended = was_long};
+                                 .extended = old_size > kv::kMaxKeyBytes};
   const absl::string_view owner = kv::OwnerOfKey(key.key);
   const bool is_tree = kv::IsPageKey(key.key) || kv::IsCollection(key.type);
   absl::Status status =
       kv::ValidateSizes(owner.size(), is_tree ? 0 : key.value.size(), limits);
+  const size_t longest = std::max(old_size, redis::MaxStoredBytes(owner));
+  if (limits.extended && owner.size() > longest) {
+    status = absl::InvalidArgumentError(absl::StrCat(
+        "the key has ", owner.size(), " bytes; the limit is ", longest));
+  }
   if (status.ok() && limits.portable_keys) {
     status = kv::ValidateStep({.key = std::string(owner)}, limits);
   }
@@ -276,7 +282,7 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         const size_t old_size = kv::OwnerOfKey(key.key).size() -
                                 description_.prefix.size() +
                                 source_prefix_.size();
-        return CheckLimits(key, old_size > kv::kMaxKeyBytes, target);
+        return CheckLimits(key, old_size, target);
       });
   if (!status.ok()) return Advise(status);
   if (point_.verified && of_point.all != chain_.newest_counted->checksum.all) {

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "kv/base/types.h"
 
 namespace kv739::redis {
 
@@ -17,6 +18,8 @@ inline constexpr Database kDatabases = 16;
 
 inline constexpr char kReservedByte = '\xff';
 inline constexpr absl::string_view kScriptPrefix{"\xff\0", 2};
+inline constexpr uint32_t kPrefixBytes = 2;
+inline constexpr uint32_t kMaxNameBytes = kv::kMaxLongKeyBytes - kPrefixBytes;
 
 inline bool IsReserved(absl::string_view stored) {
   return stored.size() >= 2 && stored[0] == kReservedByte &&
@@ -27,6 +30,11 @@ inline bool IsReserved(absl::string_view stored) {
 inline std::string PrefixOf(Database database) {
   if (database == 0) return "";
   return {kReservedByte, static_cast<char>(database)};
+}
+
+// Of the longest stored key in the database of `stored` that a client can name.
+inline size_t MaxStoredBytes(absl::string_view stored) {
+  return kMaxNameBytes + (IsReserved(stored) ? kPrefixBytes : 0);
 }
 
 inline std::string StoredKey(Database database, absl::string_view key) {

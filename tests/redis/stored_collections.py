@@ -94,6 +94,21 @@ class StoredCollections(unittest.TestCase):
         self.check_contents()
         self.import_lines(self.cluster.kv739("export", "--from", "saved").stdout)
 
+    def test_restore_and_import_make_no_key_that_redis_clients_cannot_name(self) -> None:
+        rest = "k" * 4094
+        self.client.call("RPUSH", "p/" + rest, 1)
+        self.addCleanup(self.client.call, "DEL", "p/" + rest, "q/" + rest)
+        self.cluster.kv739("backup", "create", "longest", "--prefix", "p/")
+        line = self.cluster.kv739("export", "--prefix", "p/").stdout
+        (self.cluster.home / "longer.jsonl").write_text(line.replace("p/", "qq/"))
+        restore = ["restore", "longest", "--prefix", "p/", "--as"]
+        for command in ([*restore, "qq/"], ["import", "longer.jsonl"]):
+            with self.subTest(command[0]):
+                self.assertIn("4097 bytes; the limit is 4096",
+                              self.cluster.kv739(*command, may_fail=True).stderr)
+        self.cluster.kv739(*restore, "q/")
+        self.assertEqual(self.client.call("LLEN", "q/" + rest), 1)
+
     def test_a_file_that_ends_inside_a_collection_replaces_nothing(self) -> None:
         self.client.call("RPUSH", "cut", *range(2500))
         self.addCleanup(self.client.call, "DEL", "cut")

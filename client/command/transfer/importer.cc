@@ -75,8 +75,7 @@ absl::Status FileError(absl::string_view what, const std::string& path) {
 // Empty if the key fits behind the prefix of the database.
 std::string DatabaseKeyProblem(kv739::redis::Database database,
                                absl::string_view key) {
-  const size_t limit =
-      kv::kMaxLongKeyBytes - kv739::redis::PrefixOf(database).size();
+  const size_t limit = kv739::redis::kMaxNameBytes;
   if (key.size() <= limit) return "";
   return absl::StrCat("the key has ", key.size(),
                       " bytes; the limit in database ", database, " is ",

@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/lib739kv.h"
+#include "kv/request/redis_key_names.h"
 #include "kv/text/text.h"
 
 namespace kv739::command::transfer {
@@ -12,7 +13,9 @@ std::string Record::Place() const {
 
 std::string SizeProblem(const Record& record, size_t value_size) {
   const size_t key_size = record.key.size();
-  const size_t limit = record.long_key ? kv::kMaxLongKeyBytes : KV739_MAX_KEY;
+  const size_t limit = record.long_key
+                           ? kv739::redis::MaxStoredBytes(record.key)
+                           : KV739_MAX_KEY;
   if (key_size == 0) return "the key is empty";
   if (key_size > limit) {
     return absl::StrCat("the key has ", key_size, " bytes; the limit is ",

@@ -31,11 +31,8 @@ bool ReplyUnlessOk(const absl::Status& status, Reply& reply) {
 }  // namespace
 
 uint32_t MaxKeyBytes(const EngineOptions& options, Database database) {
-  constexpr uint32_t kDatabasePrefix = 2;
-  if (options.max_key_bytes == kv::kMaxKeyBytes) {
-    return kv::kMaxLongKeyBytes - kDatabasePrefix;
-  }
-  const uint32_t prefix = database == 0 ? 0 : kDatabasePrefix;
+  if (options.max_key_bytes == kv::kMaxKeyBytes) return kMaxNameBytes;
+  const uint32_t prefix = database == 0 ? 0 : kPrefixBytes;
   return std::max(options.max_key_bytes, prefix) - prefix;
 }
 
