@@ -86,6 +86,16 @@ void ReadQueue::Release(kv::Millis next_expiry, Turn& turn) {
   if (readable_.empty()) return;
   std::vector<Operation> reads = readable_.Take(turn.keys_each);
   replica_.RefuseOutdated(&reads, turn);
+  // A former leader's clock goes back to each entry that it applies, so a key
+  // that was due when the read began could appear alive.
+  if (replica_.machine->clock().has_expiries && !replica_.Ready() &&
+      !KV739_PLANTED(T2_former_leader_reads_by_an_earlier_clock)) {
+    std::erase_if(reads, [&](Operation& read) {
+      if (read.stale || read.IsOwn()) return false;
+      turn.Answer(read, replica_.NotLeader(read));
+      return true;
+    });
+  }
   ReadyReads& ready =
       turn.reads.emplace_back(ReadyReads{replica_.machine, std::move(reads)});
   ready.reloads = replica_.machine->reloads();

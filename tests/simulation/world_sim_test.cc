@@ -85,6 +85,14 @@ TEST_F(WorldTest, AnInterruptedBackupDoesNotRetryAfterItsExit) {
   EXPECT_GT(Run(options).points, 0u);
 }
 
+// The leader confirms a read, and steps down while its store is stalled.
+TEST_F(WorldTest, AFormerLeaderDoesNotReadAKeyThatWasDue) {
+  Options options;
+  options.seed = 283230320738;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).expired, 0u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
