@@ -109,6 +109,28 @@ class StoredCollections(unittest.TestCase):
         self.cluster.kv739(*restore, "q/")
         self.assertEqual(self.client.call("LLEN", "q/" + rest), 1)
 
+    def test_the_prefix_of_a_namespace_counts_towards_the_key_limit(self) -> None:
+        self.cluster.kv739("namespace", "add", "shop", "--prefix", "n/", "--wait")
+        self.addCleanup(self.cluster.kv739, "del", "--prefix", "n/", "--yes")
+        command = ["--namespace", "shop", "import"]
+        for limit, fields in (254, {}), (4094, {"long_key": True}):
+            lines = [json.dumps({"key": "k" * size, "value": "v", **fields}) + "\n"
+                     for size in (limit, limit + 1)]
+            with self.subTest(limit):
+                (self.cluster.home / "n.jsonl").write_text("".join(lines))
+                self.assertIn(f"line 2: the key has {limit + 1} bytes; the limit in namespace shop "
+                              f"is {limit}",
+                              self.cluster.kv739(*command, "n.jsonl", may_fail=True).stderr)
+                self.assertEqual(self.client.call("EXISTS", "n/" + "k" * limit), 0)
+                (self.cluster.home / "n.jsonl").write_text(lines[0])
+                self.cluster.kv739(*command, "n.jsonl")
+                self.assertEqual(self.client.call("GET", "n/" + "k" * limit), b"v")
+        key = "only the prefix makes it long".ljust(256, ".")
+        with resp.Connection(self.redis) as source:
+            source.call("SET", key, "v")
+        self.cluster.kv739(*command, f"redis://127.0.0.1:{self.redis}", "--prefix", "only")
+        self.assertEqual(self.client.call("GET", "n/" + key), b"v")
+
     def test_a_file_that_ends_inside_a_collection_replaces_nothing(self) -> None:
         self.client.call("RPUSH", "cut", *range(2500))
         self.addCleanup(self.client.call, "DEL", "cut")

@@ -184,7 +184,7 @@ void BulkWriter::Send(Write* write) {
   const Record& record = write->record;
   kv::Request put{
       {kv::Action::kPut, record.key, record.value, kv::PutOptions(record)}};
-  if (kv::IsCollection(record.type) || record.key.size() > kv::kMaxKeyBytes) {
+  if (kv::IsCollection(record.type) || record.long_key) {
     put.extension = kv::Extend();
   }
   // Version 0 means that the key is absent.

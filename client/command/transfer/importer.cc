@@ -72,16 +72,6 @@ absl::Status FileError(absl::string_view what, const std::string& path) {
       absl::StrCat("cannot ", what, " ", Escape(path), ": ", why));
 }
 
-// Empty if the key fits behind the prefix of the database.
-std::string DatabaseKeyProblem(kv739::redis::Database database,
-                               absl::string_view key) {
-  const size_t limit = kv739::redis::kMaxNameBytes;
-  if (key.size() <= limit) return "";
-  return absl::StrCat("the key has ", key.size(),
-                      " bytes; the limit in database ", database, " is ",
-                      limit);
-}
-
 // What a namespace does to the times to live of its keys.
 struct NamespaceTtls {
   std::string name;
@@ -189,6 +179,7 @@ class Importer {
   size_t notes_shown_ = 0;
   uint32_t checked_level_ = 0;
   ClusterAnswers cluster_;
+  std::string prefix_;  // that the database or the namespace adds to each key
   std::map<std::string, NamespaceTtls> ttls_;  // by the prefix in our keys
   std::ifstream file_;
   std::istream* in_ = nullptr;
@@ -241,6 +232,7 @@ absl::Status Importer::OpenRedis() {
                                    "; choose 0 to 15 with --redis-into"));
   }
   database_ = static_cast<kv739::redis::Database>(into);
+  prefix_ = kv739::redis::PrefixOf(database_);
   redis_ = *std::move(redis);
   return absl::OkStatus();
 }
@@ -283,6 +275,7 @@ absl::Status Importer::OpenCluster() {
     const bool reached = in_namespace()
                              ? space.name() == context_.key_namespace()
                              : !space.prefix().empty();
+    if (reached && in_namespace()) prefix_ = space.prefix();
     if (default_ms == 0 || !reached) continue;
     ttls_[in_namespace() ? "" : space.prefix()] = {space.name(), default_ms,
                                                    space.max_ttl_ms()};
@@ -446,19 +439,27 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     return false;
   }
   if (record->offset == 0) ++read_.valid;
-  read_.extended |=
-      kv::IsCollection(record->type) || record->key.size() > kv::kMaxKeyBytes;
+  record->long_key = prefix_.size() + record->key.size() > kv::kMaxKeyBytes;
+  read_.extended |= kv::IsCollection(record->type) || record->long_key;
   const kv::Options options = kv::PutOptions(*record);
   if (options.level() > read_.options.level()) read_.options = options;
   return true;
 }
 
 std::string Importer::TargetProblem(const transfer::Record& record) {
-  if (database_ != 0) {
-    std::string problem = DatabaseKeyProblem(database_, record.key);
-    if (!problem.empty()) return problem;
-  } else if (redis_ && !in_namespace() &&
-             kv739::redis::IsReserved(record.key)) {
+  const size_t limit = record.long_key || kv::IsCollection(record.type)
+                           ? kv739::redis::MaxStoredBytes(prefix_ + record.key)
+                           : kv::kMaxKeyBytes;
+  // The source has checked the key without a prefix.
+  if (prefix_.size() + record.key.size() > limit) {
+    return absl::StrCat(
+        "the key has ", record.key.size(), " bytes; the limit in ",
+        in_namespace() ? "namespace " + Escape(context_.key_namespace())
+                       : absl::StrCat("database ", database_),
+        " is ", limit - prefix_.size());
+  }
+  if (redis_ && database_ == 0 && !in_namespace() &&
+      kv739::redis::IsReserved(record.key)) {
     return "in database 0, keys that begin with 0xff and a byte below 16 are "
            "reserved";
   }
