@@ -108,8 +108,11 @@ int PrefixDeleter::Finish(kv::KeyWalk* walk, const char* activity) {
     if (progress.Due()) progress.Show(activity + Count(walk->keys(), "key"));
   }
   progress.Clear();
-  if (code != KV739_OK)
-    return context_.Fail(ExitOf(code), WalkError(*walk, code));
+  if (code != KV739_OK) {
+    // The error is about one request; earlier ones may have deleted keys.
+    const char* scope = walk->keys() > 0 ? "the last request failed: " : "";
+    return context_.Fail(ExitOf(code), scope + WalkError(*walk, code));
+  }
   if (interrupt.signal() == 0) return kOk;
   context_.io.err << "kv739: interrupted" << std::endl;
   return kSignaled + interrupt.signal();

@@ -267,6 +267,7 @@ TEST(Data, DeleteByPrefixReportsHowFarItCame) {
   EXPECT_EQ(ran.exit, kUnknown);
   EXPECT_THAT(ran.err, HasSubstr("deleted 2 keys with the prefix 'k/', and "
                                  "possibly 2 more; run the command again"));
+  EXPECT_THAT(ran.err, HasSubstr("the last request failed: the library says"));
   EXPECT_EQ(ran.out, "k/z\n");
 }
 
