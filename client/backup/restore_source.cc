@@ -34,19 +34,20 @@ std::string InMebibytes(double bytes) {
 }
 
 // `old_size`: of the key in the backup. A new prefix must not put a key out of
-// the reach of its clients.
-absl::Status CheckLimits(const RestoredKey& key, size_t old_size,
+// the reach of its clients. Those of a collection accept long keys.
+absl::Status CheckLimits(const RestoredKey& key, size_t old_size, bool renamed,
                          const kv::ClusterFacts& target) {
-  const kv::RequestLimits limits{.max_key_bytes = target.max_key_bytes,
-                                 .max_value_bytes = target.max_value_bytes,
-                                 .portable_keys = target.portable_keys,
-                                 .extended = old_size > kv::kMaxKeyBytes};
-  const absl::string_view owner = kv::OwnerOfKey(key.key);
   const bool is_tree = kv::IsPageKey(key.key) || kv::IsCollection(key.type);
+  const kv::RequestLimits limits{
+      .max_key_bytes = target.max_key_bytes,
+      .max_value_bytes = target.max_value_bytes,
+      .portable_keys = target.portable_keys,
+      .extended = is_tree || old_size > kv::kMaxKeyBytes};
+  const absl::string_view owner = kv::OwnerOfKey(key.key);
   absl::Status status =
       kv::ValidateSizes(owner.size(), is_tree ? 0 : key.value.size(), limits);
-  const size_t longest = std::max(old_size, redis::MaxStoredBytes(owner));
-  if (limits.extended && owner.size() > longest) {
+  const size_t longest = redis::MaxStoredBytes(owner);
+  if (renamed && limits.extended && owner.size() > longest) {
     status = absl::InvalidArgumentError(absl::StrCat(
         "the key has ", owner.size(), " bytes; the limit is ", longest));
   }
@@ -282,7 +283,8 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         const size_t old_size = kv::OwnerOfKey(key.key).size() -
                                 description_.prefix.size() +
                                 source_prefix_.size();
-        return CheckLimits(key, old_size, target);
+        return CheckLimits(key, old_size, description_.prefix != source_prefix_,
+                           target);
       });
   if (!status.ok()) return Advise(status);
   if (point_.verified && of_point.all != chain_.newest_counted->checksum.all) {

@@ -130,6 +130,56 @@ class StoredCollections(unittest.TestCase):
             source.call("SET", key, "v")
         self.cluster.kv739(*command, f"redis://127.0.0.1:{self.redis}", "--prefix", "only")
         self.assertEqual(self.client.call("GET", "n/" + key), b"v")
+        exported = self.cluster.kv739("--namespace", "shop", "export").stdout
+        self.client.call("DEL", "n/" + key)
+        (self.cluster.home / "n.jsonl").write_text(exported)
+        self.cluster.kv739(*command, "n.jsonl")
+        self.assertEqual(self.client.call("GET", "n/" + key), b"v")
+
+    def test_a_new_prefix_keeps_a_restored_key_within_reach_of_its_clients(self) -> None:
+        self.addCleanup(self.cluster.kv739, "del", "--prefix", "yy/", "--yes")
+        rest = "k" * 254
+        self.client.pipeline(("RPUSH", "y/" + rest, 1), ("SELECT", 9), ("SET", "k" * 4096, 1),
+                             ("SELECT", 0))
+        self.cluster.kv739("backup", "create", "renamed")
+        self.client.pipeline(("SELECT", 9), ("FLUSHDB",), ("SELECT", 0), ("DEL", "y/" + rest))
+        restore = ["--escaped", "restore", "renamed", "--prefix"]
+        self.assertIn("4098 bytes; the limit is 4096", self.cluster.kv739(
+            *restore, r"\xff\x09", "--as", "y/", may_fail=True).stderr)
+        self.cluster.kv739(*restore, "y/", "--as", "yy/")
+        self.assertEqual(self.client.call("LLEN", "yy/" + rest), 1)
+
+    def test_a_collection_in_redis_with_a_bad_element_replaces_nothing(self) -> None:
+        with resp.Connection(self.redis) as source:
+            source.pipeline(("RPUSH", "big", *range(3000), b"x" * 1_024_001), ("SET", "big2", 1))
+        self.client.call("RPUSH", "big", "old")
+        self.addCleanup(self.client.call, "DEL", "big", "big2")
+        command = ["--json", "import", f"redis://127.0.0.1:{self.redis}", "--prefix", "big"]
+        try:
+            for flags in [], ["--dry-run"]:
+                self.assertEqual(self.cluster.kv739(*command, *flags, may_fail=True).returncode, 2)
+            result = self.cluster.kv739(*command, "--skip-bad", "big.bad")
+        finally:
+            with resp.Connection(self.redis) as source:
+                source.call("DEL", "big", "big2")
+        counts = json.loads(result.stdout)
+        self.assertEqual([counts[name] for name in ("valid", "bad", "written")], [1, 1, 1])
+        self.assertNotIn("truncated", result.stderr)
+        self.assertEqual(self.client.call("LRANGE", "big", 0, 1), [b"old"])
+
+    def test_import_rejects_elements_that_it_would_not_store(self) -> None:
+        def stream(*ids, **fields):
+            return {"type": "stream", "elements": [[one, "f", "v"] for one in ids], **fields}
+
+        for records, problem in (
+                ([stream("5-1", "4-1")], "line 1: the ids of a stream must increase"),
+                ([stream("5-1", more=True), stream("5-1", offset=1)], "line 2: the ids of a"),
+                ([{"type": "list", "elements": []}], "line 1: a list cannot be empty")):
+            (self.cluster.home / "odd.jsonl").write_text(
+                "".join(json.dumps({"key": "odd", **record}) + "\n" for record in records))
+            with self.subTest(problem):
+                self.assertIn(problem,
+                              self.cluster.kv739("import", "odd.jsonl", may_fail=True).stderr)
 
     def test_a_file_that_ends_inside_a_collection_replaces_nothing(self) -> None:
         self.client.call("RPUSH", "cut", *range(2500))

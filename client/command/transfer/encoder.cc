@@ -90,11 +90,11 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
     out->append(R"({"key":)");
     append(key, out);
-    if (key.size() > kv::kMaxKeyBytes) out->append(kLongKeyField);
+    if (IsLong(key)) out->append(kLongKeyField);
     out->append(R"(,"value":)");
     append(value, out);
     EndJsonLine(item, out);
-  } else if (key.size() > kv::kMaxKeyBytes) {
+  } else if (IsLong(key)) {
     return absl::InvalidArgumentError(
         absl::StrCat("key ", Excerpt(key), " has more than ", kv::kMaxKeyBytes,
                      " bytes, which CSV cannot express; use --format jsonl"));
@@ -143,7 +143,7 @@ absl::StatusOr<Encoder::Position> Encoder::AppendElements(
   const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
   out->append(R"({"key":)");
   append(key, out);
-  if (key.size() > kv::kMaxKeyBytes) out->append(kLongKeyField);
+  if (IsLong(key)) out->append(kLongKeyField);
   absl::StrAppend(out, R"(,"type":")", kv::NameOf(all.type()), R"(","offset":)",
                   from.written, R"(,"elements":[)");
   for (const kv::Element& element : elements) {

@@ -16,8 +16,12 @@ namespace kv739::command::transfer {
 
 struct Encoder {
   Format format = Format::kJsonLines;
-  bool base64 = false;  // for every key and value, also if it is text
+  bool base64 = false;      // for every key and value, also if it is text
+  size_t prefix_bytes = 0;  // that a namespace adds to each key
 
+  bool IsLong(absl::string_view key) const {
+    return prefix_bytes + key.size() > kv::kMaxKeyBytes;
+  }
   // What the file begins with.
   absl::string_view Header() const;
   // INVALID_ARGUMENT, with `out` unchanged, if CSV without base64 cannot hold

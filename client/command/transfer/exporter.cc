@@ -38,6 +38,7 @@ class Exporter {
     std::string message;
   };
 
+  void FindPrefix();
   void ScanCluster();
   void ScanServer(Context& connection, ClusterClient* client,
                   const std::string& address);
@@ -53,7 +54,7 @@ class Exporter {
 
   Context& context_;
   const ExportArguments& arguments_;
-  const transfer::Encoder encoder_;
+  transfer::Encoder encoder_;
   ProgressLine progress_;
   std::string page_;  // encoded, and not written yet
   uint64_t keys_ = 0;
@@ -143,12 +144,25 @@ bool Exporter::AddCollection(kv739_client* client, int timeout_ms,
   return true;
 }
 
+void Exporter::FindPrefix() {
+  const absl::StatusOr<ClusterClient*> servers = context_.Cluster();
+  if (!servers.ok()) return;
+  const ClusterAnswers answers = (*servers)->Ask(kPerServer);
+  if (!answers.map) return;  // the scan reports why
+  for (const v1::Namespace& space : answers.map->namespaces()) {
+    if (space.name() == context_.key_namespace()) {
+      encoder_.prefix_bytes = space.prefix().size();
+    }
+  }
+}
+
 void Exporter::ScanCluster() {
   const absl::StatusOr<kv739_client*> client = context_.Data();
   if (!client.ok()) {
     failure_ = {kUsage, std::string(client.status().message())};
     return;
   }
+  if (!context_.key_namespace().empty()) FindPrefix();
   const auto timeout_ms = static_cast<int>(
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
   kv::KeyWalk walk(

@@ -25,6 +25,7 @@
 #include "client/command/transfer/redis/redis_source.h"
 #include "client/command/transfer/transfer.h"
 #include "kv/base/types.h"
+#include "kv/collection/members.h"
 #include "kv/request/options.h"
 #include "kv/request/redis_key_names.h"
 #include "kv/text/text.h"
@@ -147,6 +148,9 @@ class Importer {
                                 absl::string_view text);
   // Why the target cannot take a record that is otherwise valid, or "".
   std::string TargetProblem(const transfer::Record& record);
+  // A collection of a Redis is skipped whole if any part is bad. Gives its
+  // first record the problem, and returns true for the later ones.
+  bool ContinuesBadCollection(transfer::Record* record);
   // The records of a collection must follow each other, and be complete.
   std::string SequenceProblem(const transfer::Record& record);
   absl::Status SkipBad(const transfer::Record& record, absl::string_view text);
@@ -190,6 +194,9 @@ class Importer {
   InputCounts read_;
   // The key, type and offset with which a collection continues.
   std::optional<std::tuple<std::string, kv::ValueType, uint64_t>> expected_;
+  kv::StreamId last_id_;  // of the stream that continues
+  // The problems of those with several records, by key.
+  std::map<std::string, std::string> bad_collections_;
   transfer::WriteCounts written_;
 };
 
@@ -433,6 +440,7 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     return false;
   }
   if (!record->bad()) record->problem = TargetProblem(*record);
+  if (redis_ && ContinuesBadCollection(record)) return false;
   if (!record->bad()) record->problem = SequenceProblem(*record);
   if (record->bad()) {
     if (absl::Status s = SkipBad(*record, text); !s.ok()) return s;
@@ -481,6 +489,21 @@ std::string Importer::TargetProblem(const transfer::Record& record) {
                       TimeText(ttls.max_ms));
 }
 
+bool Importer::ContinuesBadCollection(transfer::Record* record) {
+  if (const auto known = bad_collections_.find(record->key);
+      known != bad_collections_.end()) {
+    record->problem = known->second;
+    return record->offset > 0;
+  }
+  if (!record->bad() || (record->offset == 0 && !record->more)) return false;
+  bad_collections_[record->key] = record->problem;
+  if (record->offset > 0 && !checked_) {  // nothing of it has been written
+    expected_.reset();
+    --read_.valid;
+  }
+  return false;
+}
+
 std::string Importer::SequenceProblem(const transfer::Record& record) {
   const auto expected = std::exchange(expected_, std::nullopt);
   if (record.offset > 0 &&
@@ -496,6 +519,18 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
     ShowNote(absl::StrCat("the collection ",
                           transfer::Excerpt(std::get<0>(*expected)),
                           " ends early; it may have been deleted meanwhile"));
+  }
+  if (record.type == kv::ValueType::kStream) {
+    if (record.offset == 0) last_id_ = {};
+    for (const kv::Element& element : record.elements) {
+      const auto id = kv::StreamId::Parse(element[0]).value_or(kv::StreamId());
+      if (id <= std::exchange(last_id_, id)) {
+        return "the ids of a stream must increase, and be above 0-0";
+      }
+    }
+  } else if (kv::IsCollection(record.type) && record.offset == 0 &&
+             record.elements.empty()) {
+    return absl::StrCat("a ", kv::NameOf(record.type), " cannot be empty");
   }
   if (record.more) {
     expected_.emplace(record.key, record.type,

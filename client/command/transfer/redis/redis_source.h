@@ -17,7 +17,9 @@ namespace kv739::command::transfer::redis {
 
 struct ScanOptions {
   std::string prefix;  // records of other keys have only the key
-  bool values = true;  // false: checks the sizes, and leaves the values empty
+  // False checks the sizes, and leaves the values empty. Elements are always
+  // read, because Redis does not report their sizes.
+  bool values = true;
 };
 
 std::unique_ptr<Source> NewSource(const Endpoint& endpoint,

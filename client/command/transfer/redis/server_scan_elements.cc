@@ -99,7 +99,7 @@ absl::Status ServerScan::ReadElements(Record* part) {
     }
   }
   *part = entry.record;
-  part->more = options_.values && entry.wanted && !part->bad();
+  part->more = entry.wanted && !part->bad();
   if (!part->more) return status;
   for (entry.size = 0; status.ok() && part->more &&
                        part->elements.size() < kElementsPerPart &&
