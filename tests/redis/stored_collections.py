@@ -164,7 +164,7 @@ class StoredCollections(unittest.TestCase):
                 source.call("DEL", "big", "big2")
         counts = json.loads(result.stdout)
         self.assertEqual([counts[name] for name in ("valid", "bad", "written")], [1, 1, 1])
-        self.assertNotIn("truncated", result.stderr)
+        self.assertNotIn("the collection", result.stderr)
         self.assertEqual(self.client.call("LRANGE", "big", 0, 1), [b"old"])
 
     def test_import_rejects_elements_that_it_would_not_store(self) -> None:
@@ -180,6 +180,16 @@ class StoredCollections(unittest.TestCase):
             with self.subTest(problem):
                 self.assertIn(problem,
                               self.cluster.kv739("import", "odd.jsonl", may_fail=True).stderr)
+
+    def test_a_skipped_line_of_a_collection_causes_one_warning(self) -> None:
+        self.addCleanup(self.client.call, "DEL", "part")
+        first = {"key": "part", "type": "stream", "elements": [["5-1", "f", "v"]], "more": True}
+        for name, elements in ("order", [["3-1", "f", "v"]]), ("words", [["6-1"]]):
+            second = {**first, "elements": elements, "offset": 1, "more": False}
+            (self.cluster.home / "part.jsonl").write_text(
+                f"{json.dumps(first)}\n{json.dumps(second)}\n")
+            result = self.cluster.kv739("import", "part.jsonl", "--skip-bad", name)
+            self.assertEqual(result.stderr.count("the collection 'part'"), 1, result.stderr)
 
     def test_a_file_that_ends_inside_a_collection_replaces_nothing(self) -> None:
         self.client.call("RPUSH", "cut", *range(2500))

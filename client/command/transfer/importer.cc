@@ -392,15 +392,16 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
             absl::StrCat(name_, ": ", status.message())};
   }
   if (const auto open = std::exchange(expected_, std::nullopt)) {
-    const std::string problem = absl::StrCat(
-        "the input ends inside the collection ",
-        transfer::Excerpt(std::get<0>(*open)),
-        "; it is truncated, or the key was deleted while it was read");
+    const std::string problem =
+        absl::StrCat("the input ends inside the collection ",
+                     transfer::Excerpt(std::get<0>(*open)),
+                     "; the rest is missing or bad, or the key was deleted "
+                     "while it was read");
     if (!redis_ && arguments_.skip_bad.empty()) {
       return InputError(
           absl::StrCat(problem, ". --skip-bad imports the part that is there"));
     }
-    ShowNote(problem);
+    if (PassCounts()) ShowNote(problem);
   }
   if (checked_ && !redis_ && *checked_ != read_) {
     return InputError("the file has changed during the import");
@@ -508,23 +509,24 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
   const auto expected = std::exchange(expected_, std::nullopt);
   if (record.offset > 0 &&
       expected != std::tuple(record.key, record.type, record.offset)) {
-    if (expected) {
+    if (expected && PassCounts()) {
       ShowNote(absl::StrCat("the collection ",
                             transfer::Excerpt(std::get<0>(*expected)),
                             " is incomplete"));
     }
     return "the preceding elements of this collection are missing";
   }
-  if (expected && record.offset == 0) {
-    ShowNote(absl::StrCat("the collection ",
-                          transfer::Excerpt(std::get<0>(*expected)),
-                          " ends early; it may have been deleted meanwhile"));
+  if (expected && record.offset == 0 && PassCounts()) {
+    ShowNote(absl::StrCat(
+        "the collection ", transfer::Excerpt(std::get<0>(*expected)),
+        " ends early; the rest is bad, or it was deleted meanwhile"));
   }
   if (record.type == kv::ValueType::kStream) {
     if (record.offset == 0) last_id_ = {};
     for (const kv::Element& element : record.elements) {
       const auto id = kv::StreamId::Parse(element[0]).value_or(kv::StreamId());
       if (id <= std::exchange(last_id_, id)) {
+        if (record.offset > 0) expected_ = expected;  // it stays incomplete
         return "the ids of a stream must increase, and be above 0-0";
       }
     }
