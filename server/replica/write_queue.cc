@@ -268,8 +268,8 @@ void WriteQueue::Propose(Turn& turn) {
     large_.Proposed(paced_bytes);
     in_flight_.push_back(InFlight{
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
-        operation.deadline_nanos, operation.session != 0, paced_bytes,
-        std::move(operation.sink), std::move(operation.key),
+        operation.deadline_nanos, operation.map_epoch, operation.session != 0,
+        paced_bytes, std::move(operation.sink), std::move(operation.key),
         static_cast<uint32_t>(operation.payload().size()), operation.timeline});
     ++at.index;
   }

@@ -91,6 +91,9 @@ Operation WriteQueue::TakeInFlight() {
   operation.tag = pending.tag;
   operation.start_nanos = pending.start_nanos;
   operation.deadline_nanos = pending.deadline_nanos;
+  if (!KV739_PLANTED(B7_repeated_write_forgets_its_map)) {
+    operation.map_epoch = pending.map_epoch;
+  }
   operation.session = pending.of_session ? 1 : 0;  // which one is forgotten
   operation.sink = std::move(pending.sink);
   operation.group = replica_.group;

@@ -93,6 +93,14 @@ TEST_F(WorldTest, AFormerLeaderDoesNotReadAKeyThatWasDue) {
   EXPECT_GT(Run(options).expired, 0u);
 }
 
+// An append meets an intent, which is resolved after a restore has begun.
+TEST_F(WorldTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
+  Options options;
+  options.seed = 35031709870982;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).abandoned, 0u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
