@@ -107,16 +107,19 @@ Version KeyWriter::NextVersion(Version stamp) const {
 
 Version KeyWriter::TakeVersions(Version stamp, uint64_t count) {
   const Version first = NextVersion(stamp);
-  if (count > 0) SetLastVersion(first, first + count - 1);
+  if (count > 0) SetLastVersion(first, first + count - 1, stamp != 0);
   return first;
 }
 
-void KeyWriter::SetLastVersion(Version first, Version last) {
+void KeyWriter::SetLastVersion(Version first, Version last, bool stamped) {
   // A term's first entry has no command, so the applied term is the current
   // one.
   if (meta_.applied.term != feed_.gaps().term && level_ >= kBudgetLevel)
       [[unlikely]] {
-    feed_.AddGap(meta_.applied.term, meta_.last_version, first);
+    // The serials of a move ignore the date, so the jump may be still to come.
+    if (KV739_PLANTED(B1_move_hides_the_gap)) stamped = true;
+    feed_.AddGap(stamped ? meta_.applied.term : feed_.gaps().term,
+                 meta_.last_version, first);
   }
   meta_.last_version = last;
 }

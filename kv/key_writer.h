@@ -97,7 +97,8 @@ class KeyWriter {
   void ForgetTouches() { last_shortened_ = meta_.last_version; }
   void NoteImportedExpiries() { clock_.has_expiries = true; }
   void RaiseLastVersion(Version least) {
-    if (least > meta_.last_version) SetLastVersion(least, least);
+    if (least > meta_.last_version)
+      SetLastVersion(least, least, /*stamped=*/false);
   }
   void Apply(const RaiseFloor& floor);
   void Apply(const RaiseGroupLevel& raise);
@@ -144,8 +145,9 @@ class KeyWriter {
   absl::Status Reindex(const std::vector<std::string>& keys);
 
  private:
-  // The versions from `first` to `last` are new.
-  void SetLastVersion(Version first, Version last);
+  // The versions from `first` to `last` are new. `stamped`: they are not below
+  // the leader's date.
+  void SetLastVersion(Version first, Version last, bool stamped);
   void Record(const Item& item, Version serial, FeedEvent event,
               bool has_event);
   void NoteExpiry(Slot slot, Millis expiry);

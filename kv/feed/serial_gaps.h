@@ -17,7 +17,8 @@ namespace kv739::kv {
 struct SerialGaps {
   static constexpr size_t kMaxGaps = 64;  // the newest are kept
 
-  // `first` is the first serial of `new_term`, and follows `last`.
+  // `first` follows `last`. Call it for each serial of a new term, up to the
+  // first that follows the date.
   void Add(raft::Term new_term, Version last, Version first) {
     term = new_term;
     if (first > last + 1) ends[last] = first;
@@ -31,7 +32,7 @@ struct SerialGaps {
 
   static auto Fields(auto& self) { return std::tie(self.term, self.ends); }
 
-  raft::Term term;                  // of the last serial
+  raft::Term term;                  // of the last serial that followed the date
   std::map<Version, Version> ends;  // by the serial before the gap
 };
 

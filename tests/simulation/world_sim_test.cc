@@ -101,6 +101,14 @@ TEST_F(WorldTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
   EXPECT_GT(Run(options).abandoned, 0u);
 }
 
+// The first serials after the copies are put back are those of a move.
+TEST_F(WorldTest, AMoveDoesNotHideThatOlderCopiesWerePutBack) {
+  Options options;
+  options.seed = 29022341765571;
+  options.seconds = 60;
+  EXPECT_EQ(Run(options).copies_put_back, 1u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
