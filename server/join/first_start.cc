@@ -69,6 +69,17 @@ bool GoesOnWithout(const kv::ClusterMap& map, raft::NodeId id,
   });
 }
 
+// Servers that joined later are not asked, and may be the only ones that have
+// met this one.
+bool HasUnlistedServers(const kv::ClusterMap& map, const kv::ClusterMap& own) {
+  if (KV739_PLANTED(M9_later_servers_are_overlooked)) return false;
+  return absl::c_any_of(map.nodes, [&own](const kv::NodeInfo& node) {
+    return node.state != kv::NodeState::kLeft &&
+           own.FindNode(node.id) == nullptr &&
+           own.FindNode(node.address) == nullptr;
+  });
+}
+
 std::vector<std::string> Silent(absl::Span<const Asked> asked) {
   std::vector<std::string> names;
   for (const Asked& other : asked) {
@@ -194,7 +205,8 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     const bool met = absl::c_any_of(asked, [](const Asked& other) {
       return IsRunning(other) && other.reply->met;
     });
-    if (met || in_file == nullptr || known->id != in_file->id) {
+    if (met || in_file == nullptr || known->id != in_file->id ||
+        HasUnlistedServers(*start.map, own)) {
       start.kind = FirstStart::Kind::kJoin;
       return start;
     }

@@ -466,9 +466,10 @@ class Beginner {
   // One whose data is lost.
   absl::Status BeginAgain(const Map& map) {
     if (result_.directory->has_identity()) return ResumeUnknown();
-    LogWarn(EventType::kMembership, listen_,
-            " has run before, but its data directory is empty: joining as a "
-            "new server that replaces the old one in its groups");
+    LogWarn(
+        EventType::kMembership, listen_,
+        " may have run before, but its data directory is empty: joining as a "
+        "new server that replaces the old one in its groups");
     return BeginJoining(map);
   }
 

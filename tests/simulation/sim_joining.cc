@@ -259,11 +259,20 @@ void Joining::Inquire(std::function<void(Answers)> done) {
   const int from = server_->index();
   const uint64_t life = server_->life();
   World* const world = world_;
+  const auto in_file = [this](const auto& server) {
+    return file_map_->FindNode(server->address()) != nullptr;
+  };
+  // If all servers of the file have lost their disks, the operator names those
+  // that joined later.
+  const bool asks_later_ones =
+      world->calm() &&
+      std::ranges::none_of(world->servers(), [&](const auto& server) {
+        return in_file(server) && server->directory().has_identity();
+      });
   for (const auto& other : world_->servers()) {
-    if (other->index() == from ||
-        file_map_->FindNode(other->address()) == nullptr) {
-      continue;
-    }
+    const bool named = in_file(other) ||
+                       (asks_later_ones && other->directory().has_identity());
+    if (other->index() == from || !named) continue;
     ++round->missing;
     const size_t place = round->answers.size();
     round->answers.push_back(

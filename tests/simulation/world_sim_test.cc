@@ -109,6 +109,15 @@ TEST_F(WorldTest, AMoveDoesNotHideThatOlderCopiesWerePutBack) {
   EXPECT_EQ(Run(options).copies_put_back, 1u);
 }
 
+// All servers of the file lose their disks, and the last one asks only servers
+// that have never met it.
+TEST_F(WorldTest, AServerThatOnlyLaterOnesHaveMetJoinsAgain) {
+  Options options;
+  options.seed = 35160849615977;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).joins, 5u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {

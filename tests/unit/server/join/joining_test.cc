@@ -362,10 +362,9 @@ TEST_F(JoiningTest, TheLastOfTheFirstFindsTheOthersRunning) {
 // replica that the cluster began with.
 TEST_F(JoiningTest, AFirstServerThatComesTooLateMakesNoReplica) {
   up_ = true;
-  kv::NodeInfo other;
-  other.id = raft::NodeId(9);
-  other.address = At("h:9");
-  Change(kv::AddNode{other});
+  config_.cluster = File(std::string(kFive) + "\nh:9\n");
+  cluster_ = kv::InitialClusterMap(config_.cluster);
+  const kv::NodeInfo other = *cluster_.FindNode(At("h:9"));
   std::vector<raft::NodeId> target = cluster_.groups[0].target;
   const std::vector<raft::NodeId> before = target;
   std::replace(target.begin(), target.end(), FileId("h:1"), other.id);
@@ -378,6 +377,16 @@ TEST_F(JoiningTest, AFirstServerThatComesTooLateMakesNoReplica) {
   EXPECT_EQ(made.self.id, FileId("h:1"));
   EXPECT_TRUE(made.first.groups.empty());
   EXPECT_EQ(made.map->epoch, cluster_.epoch);
+}
+
+// It does not ask h:9, which may have met it.
+TEST_F(JoiningTest, AnEmptyServerJoinsIfTheMapHasServersThatItsFileLacks) {
+  up_ = true;
+  kv::NodeInfo other;
+  other.id = raft::NodeId(9);
+  other.address = At("h:9");
+  Change(kv::AddNode{other});
+  EXPECT_NE(Start().self.id, FileId("h:1"));
 }
 
 TEST_F(JoiningTest, ALostDirectoryComesBackAsANewServer) {
