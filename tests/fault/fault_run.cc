@@ -155,8 +155,28 @@ class Run {
     return terms;
   }
 
+  // A status may show a term that is not synced yet, which a crash takes back.
+  // A follower has synced the term in which it acknowledged entries, and so has
+  // the leader that sent them.
+  Terms DurableTerms() {
+    Terms terms;
+    for (int i = 0; i < cluster_->total(); ++i) {
+      if (!cluster_->running(i)) continue;
+      auto status = cluster_->Status(i);
+      if (!status.ok()) continue;
+      for (const v1::ReplicaStatus& replica : status->replicas()) {
+        for (const v1::PeerStatus& peer : replica.peers()) {
+          if (peer.match() == 0 || peer.node() == status->node()) continue;
+          terms[{status->node(), replica.group()}] = replica.term();
+          terms[{peer.node(), replica.group()}] = replica.term();
+        }
+      }
+    }
+    return terms;
+  }
+
   bool OneRound() {
-    const Terms before = AllTerms();
+    const Terms before = DurableTerms();
     const size_t n = random_() % faults_.size();
     Round round;
     round.at = Now();
