@@ -338,9 +338,10 @@ std::vector<Route> ListingRoutes(Services* s) {
        .path = "/v1/elements/{key}",
        .handler = WithClient(s, GetElements),
        .summary = "Read a page of a list, set, hash, sorted set or stream",
-       .description =
-           "The key may have up to 4,096 bytes. A string is one element.",
-       .parameters = {kKeyInPath,
+       .description = "A string is one element.",
+       .parameters = {InPath("key",
+                             "1 to 4,096 bytes, percent-encoded; slashes need "
+                             "no encoding"),
                       {"offset", "The first element, from 0", Type::kUnsigned},
                       {"limit",
                        "Maximum number of elements, 1 to 1000; default 100",
