@@ -1015,6 +1015,9 @@ void NodeImpl::SeekMaps() {
     if (IsTooNew(map.status())) DieOf(map.status());
     return map;
   };
+  parts.offer = [this](const kv::Address& to, const kv::ClusterMap& map) {
+    OfferMap(to, map, *directory_, credentials_, MapSeeker::kTimeout);
+  };
   for (const kv::ServerLine& line : file_.servers) {
     if (!(line.address == self_.address)) parts.others.push_back(line.address);
   }

@@ -26,10 +26,10 @@ std::string WithChecksum(std::string text) {
 }
 
 absl::Status Damaged(absl::string_view path, absl::string_view what) {
-  return absl::DataLossError(
-      absl::StrCat(path, " is corrupt (", what,
-                   "). Restore it from a backup, or remove this server from "
-                   "its groups and add it again with an empty data directory"));
+  return absl::DataLossError(absl::StrCat(
+      path, " is corrupt (", what,
+      "). Restore only this file from a copy, or remove this server "
+      "from its groups and add it again with an empty data directory"));
 }
 
 // False for anything but 16 lowercase hexadecimal digits.

@@ -240,6 +240,12 @@ class PosixDataDirectory : public DataDirectory {
     const absl::MutexLock lock(&mutex_);
     return peers_.contains(peer);
   }
+  PeerIncarnations Incarnations() const override {
+    const absl::MutexLock lock(&mutex_);
+    PeerIncarnations all = peers_;
+    all[identity_.node] = identity_.incarnation;
+    return all;
+  }
 
  private:
   std::string File(absl::string_view name) const {

@@ -70,6 +70,8 @@ class DataDirectory {
   virtual absl::Status CheckPeer(raft::NodeId peer, uint64_t incarnation) = 0;
   // A peer with this id has been here. Any thread.
   virtual bool HasMet(raft::NodeId peer) const = 0;
+  // Of those peers and of this server. Any thread.
+  virtual PeerIncarnations Incarnations() const = 0;
 
   // ---- a damaged store ----
 

@@ -109,7 +109,9 @@ FirstStart Wait(std::vector<std::string> silent, absl::string_view error,
             "waiting for ", Names(std::move(silent)), ", which ",
             one ? "is" : "are",
             " not responding and may hold data of this cluster. Start ",
-            one ? "it" : "them", ", or use --new-cluster to start without ",
+            one ? "it" : "them",
+            ", list servers that joined later in the cluster file, or use "
+            "--new-cluster to start without ",
             one ? "it if it is" : "them if they are", " permanently lost (",
             error, ")"));
   }

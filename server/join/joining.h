@@ -152,6 +152,12 @@ absl::Status Join(const MembershipConfig& config,
 // `incarnation` is that of the one that asks; 0: it has none.
 InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
                            absl::string_view address, uint64_t incarnation = 0);
+// Takes a newer map from a server that this one may not know yet. Equal cluster
+// files yield equal ids, so only `incarnations`, which that server knows, show
+// that it is in this cluster: one must match, and none may differ. Returns
+// false if one differs.
+bool HandleOffer(MapHolder::Map map, const PeerIncarnations& incarnations,
+                 const DataDirectory& own, MapHolder* maps);
 // UNAVAILABLE while another server with the address of `node` is connected:
 // joining would declare that server lost.
 absl::Status CheckAddressIsFree(

@@ -22,6 +22,19 @@ InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
   return answer;
 }
 
+bool HandleOffer(MapHolder::Map map, const PeerIncarnations& incarnations,
+                 const DataDirectory& own, MapHolder* maps) {
+  bool matches = false;
+  for (const auto& [node, incarnation] : own.Incarnations()) {
+    const auto theirs = incarnations.find(node);
+    if (theirs == incarnations.end()) continue;
+    if (theirs->second != incarnation) return false;
+    matches = true;
+  }
+  if (matches) maps->Offer(std::move(map));
+  return true;
+}
+
 absl::Status CheckAddressIsFree(
     const kv::ClusterMap& map, const kv::NodeInfo& node,
     const std::function<bool(raft::NodeId)>& is_connected) {

@@ -41,8 +41,8 @@ class MapDecoder {
 absl::StatusOr<InquiryReply> Inquire(
     const kv::Address& to, const kv::Address& own, absl::Duration timeout,
     GrpcSecurity* security, MapDecoder* decoder, uint64_t incarnation = 0) {
-  auto answer =
-      InquireAt(to.ToString(), own.ToString(), timeout, incarnation, security);
+  auto answer = InquireAt(to.ToString(), {own.ToString(), incarnation}, timeout,
+                          security);
   if (!answer.ok()) return answer.status();
   auto map = decoder->Decode(std::move(answer->map));
   if (!map.ok()) return map.status();
@@ -72,6 +72,34 @@ absl::StatusOr<JoinReply> AskToJoin(const kv::Address& to,
   reply.map = *std::move(map);
   return reply;
 }
+
+// Threads: any.
+class OfferReceiver {
+ public:
+  void Receive(const InquireCall& call, const DataDirectory& own,
+               MapHolder* maps) {
+    const absl::StatusOr<MapHolder::Map> map = decoder_.Decode(call.map);
+    if (!map.ok() || (*map)->cluster_id != own.identity().cluster_id ||
+        HandleOffer(*map, call.incarnations, own, maps)) {
+      return;
+    }
+    {
+      const std::lock_guard lock(mutex_);
+      if (MonotonicTime() - warned_at_ < kOtherLifePause) return;
+      warned_at_ = MonotonicTime();
+    }
+    LogWarn(EventType::kStorage, LogField("peer", call.address), call.address,
+            " is running with the data of another cluster with the same id: "
+            "one of the two clusters was created from empty data directories "
+            "while servers of the other still had data. They share no keys. "
+            "Stop the servers of the cluster that you do not need");
+  }
+
+ private:
+  MapDecoder decoder_;
+  std::mutex mutex_;  // guards `warned_at_`
+  absl::Time warned_at_ = absl::InfinitePast();
+};
 
 }  // namespace
 
@@ -134,13 +162,24 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
   };
 }
 
+void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
+              const DataDirectory& own, const Credentials& credentials,
+              absl::Duration timeout) {
+  InquireAt(to.ToString(),
+            {.address = own.identity().address,
+             .map = kv::EncodeClusterMap(map),
+             .incarnations = own.Incarnations()},
+            timeout, credentials.to_servers.get())
+      .IgnoreError();
+}
+
 NodeService::Rules AnswerOverTheNetwork(
-    const MapHolder* maps, DataDirectory* directory,
-    std::vector<uint64_t> vouched,
+    MapHolder* maps, DataDirectory* directory, std::vector<uint64_t> vouched,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose) {
   NodeService::Rules rules;
-  rules.inquire = [maps, directory,
+  rules.inquire = [maps, directory, offers = std::make_shared<OfferReceiver>(),
                    vouched = std::move(vouched)](const InquireCall& call) {
+    if (!call.map.empty()) offers->Receive(call, *directory, maps);
     const InquiryReply reply =
         HandleInquiry(*maps, *directory, call.address, call.incarnation);
     return InquireAnswer{reply.map->cluster_id,

@@ -27,10 +27,14 @@ std::function<absl::StatusOr<kv::ClusterMap>(const kv::Address& to,
 InquireForMaps(const Identity& own, const std::string& data_dir,
                const Credentials& credentials);
 
+// Sends `map` to a server, which may not be running. Blocks up to the timeout.
+void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
+              const DataDirectory& own, const Credentials& credentials,
+              absl::Duration timeout);
+
 // The side of the one that is asked. All must outlive the service.
 NodeService::Rules AnswerOverTheNetwork(
-    const MapHolder* maps, DataDirectory* directory,
-    std::vector<uint64_t> vouched,
+    MapHolder* maps, DataDirectory* directory, std::vector<uint64_t> vouched,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose);
 
 }  // namespace kv739::server

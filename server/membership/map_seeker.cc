@@ -34,6 +34,11 @@ absl::Duration MapSeeker::Pause() const {
                             1, kMostPauses);
 }
 
+bool MapSeeker::IsDisconnectedNeighbor(const kv::NodeInfo& node) const {
+  return node.id != parts_.self && node.state != kv::NodeState::kLeft &&
+         parts_.is_neighbor(node.id) && !parts_.connected(node.id);
+}
+
 // Servers that a recovery has declared lost may come back together, and have a
 // majority of their old map.
 void MapSeeker::AskAtStart() {
@@ -45,10 +50,7 @@ void MapSeeker::AskAtStart() {
   }
   int questions = 0;
   for (const kv::NodeInfo& node : map->nodes) {
-    if (node.id == parts_.self || node.state == kv::NodeState::kLeft ||
-        !parts_.is_neighbor(node.id) || parts_.connected(node.id)) {
-      continue;
-    }
+    if (!IsDisconnectedNeighbor(node)) continue;
     if (++questions > kMostQuestions || stop_.HasBeenNotified()) return;
     auto answer = parts_.inquire(node.address, kTimeout);
     if (answer.ok() &&
@@ -56,6 +58,13 @@ void MapSeeker::AskAtStart() {
             std::make_shared<const kv::ClusterMap>(*std::move(answer)))) {
       return;
     }
+  }
+}
+
+void MapSeeker::OfferMap(const kv::ClusterMap& map) {
+  for (size_t i = 0; i < map.nodes.size(); ++i) {
+    const kv::NodeInfo& node = map.nodes[next_offer_++ % map.nodes.size()];
+    if (IsDisconnectedNeighbor(node)) return parts_.offer(node.address, map);
   }
 }
 
@@ -93,6 +102,8 @@ std::vector<kv::Address> MapSeeker::Missing(const kv::ClusterMap& map) const {
 
 bool MapSeeker::Round() {
   const MapHolder::Map map = parts_.maps->Get();
+  if (map->epoch > 1) OfferMap(*map);  // no server has an older one than 1
+  if (stop_.HasBeenNotified()) return false;
   const std::vector<kv::Address> missing = Missing(*map);
   if (missing.empty()) {
     rounds_alone_ = 0;

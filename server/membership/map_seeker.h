@@ -8,6 +8,10 @@
 // neighbors (neighbors.h) asks, one after the other, those that it misses for
 // their maps. It is no burden in a partition: one small call each kPause.
 //
+// The servers that such a node knows may all be down, and it rejects those that
+// joined later. So every node also offers its map to disconnected neighbors,
+// one in each round.
+//
 // Threads: one of its own, which blocks for the answers. The functions of Parts
 // are called there, and so are the listeners of the maps.
 #ifndef KV739_SERVER_MAP_SEEKER_H_
@@ -47,6 +51,8 @@ class MapSeeker {
     std::function<absl::StatusOr<kv::ClusterMap>(const kv::Address& to,
                                                  absl::Duration timeout)>
         inquire;
+    // Blocks up to kTimeout.
+    std::function<void(const kv::Address& to, const kv::ClusterMap& map)> offer;
     // Addresses of the cluster file, for a map whose nodes are all gone.
     std::vector<kv::Address> others = {};
   };
@@ -64,11 +70,14 @@ class MapSeeker {
  private:
   // Longer in a large cluster, whose servers may all be asking.
   absl::Duration Pause() const;
+  bool IsDisconnectedNeighbor(const kv::NodeInfo& node) const;
   void AskAtStart();
+  void OfferMap(const kv::ClusterMap& map);
   std::vector<kv::Address> Missing(const kv::ClusterMap& map) const;
 
   const Parts parts_;
   size_t next_ = 0;
+  size_t next_offer_ = 0;  // an index into the nodes of the map
   absl::Duration timeout_ = kTimeout;
   int rounds_alone_ = 0;
   Notification stop_;

@@ -39,19 +39,26 @@ absl::Status AskNode(const std::string& address, absl::Duration timeout,
   if (absl::IsUnavailable(status) && security != nullptr) {
     security->Failed(address);
   }
-  return {status.code(), absl::StrCat(address, ": ", status.message())};
+  return {status.code(),
+          absl::StrCat(address, ": ",
+                       status.message().empty()
+                           ? absl::StatusCodeToString(status.code())
+                           : status.message())};
 }
 
 }  // namespace
 
 absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
-                                        const std::string& own_address,
+                                        const InquireCall& call,
                                         absl::Duration timeout,
-                                        uint64_t incarnation,
                                         GrpcSecurity* security) {
   wire::InquireRequest request;
-  request.set_address(own_address);
-  request.set_incarnation(incarnation);
+  request.set_address(call.address);
+  request.set_incarnation(call.incarnation);
+  request.set_map(call.map);
+  for (const auto& [node, incarnation] : call.incarnations) {
+    (*request.mutable_incarnations())[node.value()] = incarnation;
+  }
   wire::InquireResponse response;
   absl::Status status = AskNode(address, timeout, security,
                                 &wire::Raft::Stub::Inquire, request, &response);

@@ -20,11 +20,10 @@
 namespace kv739::server {
 
 // What the server at `address` (host:port) knows of its cluster, and whether
-// it has met the one at `own_address`, and with this `incarnation` (0: none).
+// it has met the caller.
 absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
-                                        const std::string& own_address,
+                                        const InquireCall& call,
                                         absl::Duration timeout,
-                                        uint64_t incarnation = 0,
                                         GrpcSecurity* security = nullptr);
 
 // Asks the server at `address` to let a node join. FAILED_PRECONDITION with

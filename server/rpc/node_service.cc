@@ -69,8 +69,12 @@ void NodeService::Inquire(InquirePool::Call* call) {
     call->Finish(ToGrpcStatus(status));
     return;
   }
-  InquireAnswer answer = rules_.inquire(
-      {call->request().address(), call->request().incarnation()});
+  const wire::InquireRequest& request = call->request();
+  InquireCall inquiry{request.address(), request.incarnation(), request.map()};
+  for (const auto& [node, incarnation] : request.incarnations()) {
+    inquiry.incarnations[raft::NodeId(node)] = incarnation;
+  }
+  InquireAnswer answer = rules_.inquire(inquiry);
   call->response().set_cluster_id(answer.cluster_id);
   call->response().set_map(std::move(answer.map));
   call->response().set_met(answer.met);

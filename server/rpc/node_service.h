@@ -15,16 +15,19 @@
 #include "absl/status/statusor.h"
 #include "raft/types.h"
 #include "raft/v1/raft.grpc.pb.h"
+#include "server/base/identity_file.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
 
 namespace kv739::server {
 
+// Maps are in the form of kv::EncodeClusterMap; nobody here looks into them.
 struct InquireCall {
   std::string address;  // of the caller, host:port
   uint64_t incarnation = 0;
+  std::string map = {};  // empty: the caller offers none
+  PeerIncarnations incarnations = {};
 };
-// Maps are in the form of kv::EncodeClusterMap; nobody here looks into them.
 struct InquireAnswer {
   uint64_t cluster_id = 0;
   std::string map;

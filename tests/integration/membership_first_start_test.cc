@@ -162,6 +162,53 @@ TEST_F(FirstStartsTest, ADirectoryOfAnotherLifeIsNamedAsThat) {
   })) << cluster().LogTails();
 }
 
+// Three servers that grow to five while the third is down.
+class GrownClusterTest : public ClusterTest {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(
+        StartClusterWith({.servers = 3, .extra = 2, .failed = ProgramFailed}));
+    ASSERT_TRUE(cluster().WaitForEqualReplicas(0).ok());
+    cluster().KillHard(2);
+    for (int i : {3, 4}) ASSERT_TRUE(cluster().StartNew(i).ok());
+    ASSERT_TRUE(Eventually([&] {
+      return HasFiveVoters(3) && HasFiveVoters(4);
+    })) << cluster().LogTails();
+    ASSERT_TRUE(OpenClient()->Put("k", "1").ok());
+    for (int i : {0, 1}) cluster().KillHard(i);
+  }
+  bool HasFiveVoters(int i) {
+    const auto replica = cluster().Replica(i, 0);
+    return replica && replica->voters_size() == 5 &&
+           replica->outgoing().empty();
+  }
+};
+
+TEST_F(GrownClusterTest, AServerThatMissedTheGrowthCompletesTheMajority) {
+  ASSERT_TRUE(cluster().Restart(2).ok());
+  ASSERT_TRUE(Eventually([&] { return HasFiveVoters(2); }))
+      << cluster().LogTails();
+  EXPECT_EQ(OpenClient()->Get("k").seen, "1");
+}
+
+TEST_F(GrownClusterTest, ANewClusterReportsTheServersOfTheOldOne) {
+  for (int i : {0, 1, 2}) {
+    fs::remove_all(cluster().data_dir(i));
+    ASSERT_TRUE(cluster().Restart(i).ok());
+  }
+  for (int i : {0, 1, 2}) {
+    EXPECT_TRUE(Eventually([&] {
+      return absl::StrContains(ReadFile(cluster().log_path(i)),
+                               "another cluster with the same id");
+    })) << cluster().LogTails();
+  }
+  // The old servers have never met the third, so they would let it vote.
+  EXPECT_TRUE(OpenClient()->Put("k", "2").ok());
+  const auto status = cluster().Status(2);
+  ASSERT_TRUE(status.ok());
+  EXPECT_LT(status->map_epoch(), cluster().Status(3)->map_epoch());
+}
+
 TEST_F(FirstStartsTest, AWaitingServerIsNotTakenForAnOldOne) {
   ASSERT_NO_FATAL_FAILURE(StartCluster());
   auto client = OpenClient();

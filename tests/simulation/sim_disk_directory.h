@@ -51,6 +51,11 @@ class SimDirectory : public server::DataDirectory {
   bool HasMet(raft::NodeId peer) const override {
     return peers_.contains(peer);
   }
+  server::PeerIncarnations Incarnations() const override {
+    server::PeerIncarnations all(peers_.begin(), peers_.end());
+    all[identity_.node] = identity_.incarnation;
+    return all;
+  }
 
   absl::Status MarkDamage(absl::string_view reason) override {
     damage_ = std::string(reason);

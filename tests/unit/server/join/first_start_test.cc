@@ -70,7 +70,8 @@ TEST_F(FirstStartTest, ItWaitsForEachThatMayHaveTheData) {
   }
   EXPECT_EQ(Decide("nnn-")->reason,
             "waiting for h:5, which is not responding and may hold data of "
-            "this cluster. Start it, or use --new-cluster to start without it "
+            "this cluster. Start it, list servers that joined later in the "
+            "cluster file, or use --new-cluster to start without it "
             "if it is permanently lost (refused)");
 }
 

@@ -655,6 +655,23 @@ TEST_F(JoiningTest, AnInquiryTellsOfServersThatHaveBeenMet) {
   EXPECT_FALSE(own->directory->HasMet(FileId("h:3"))) << "remembers nothing";
 }
 
+TEST_F(JoiningTest, AnOfferedMapNeedsAMatchingIncarnationAndNoDifferentOne) {
+  MapHolder maps(std::make_shared<kv::ClusterMap>(cluster_));
+  auto own = Begin();
+  ASSERT_TRUE(own->directory->CheckPeer(FileId("h:2"), 5).ok());
+  ASSERT_TRUE(own->directory->CheckPeer(FileId("h:3"), 6).ok());
+  auto newer = std::make_shared<kv::ClusterMap>(cluster_);
+  ++newer->epoch;
+  const auto offer = [&](const PeerIncarnations& known) {
+    return HandleOffer(newer, known, *own->directory, &maps);
+  };
+  EXPECT_TRUE(offer({{FileId("h:4"), 7}}));
+  EXPECT_FALSE(offer({{FileId("h:2"), 5}, {FileId("h:3"), 7}}));
+  EXPECT_EQ(maps.epoch(), cluster_.epoch);
+  EXPECT_TRUE(offer({{FileId("h:2"), 5}, {FileId("h:4"), 7}}));
+  EXPECT_EQ(maps.epoch(), newer->epoch);
+}
+
 TEST_F(JoiningTest, AJoinIsProposedAndAnswered) {
   MapHolder maps(std::make_shared<kv::ClusterMap>(cluster_));
   JoinQuestion question{cluster_.cluster_id, {}};

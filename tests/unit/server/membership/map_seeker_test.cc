@@ -38,6 +38,9 @@ class MapSeekerTest : public ::testing::Test {
       asked_.push_back(to.ToString());
       return answer_;
     };
+    parts.offer = [this](const kv::Address& to, const kv::ClusterMap&) {
+      offered_.push_back(to.ToString());
+    };
     return parts;
   }
   void Connect(size_t node) {
@@ -48,6 +51,7 @@ class MapSeekerTest : public ::testing::Test {
   const raft::NodeId self_;
   std::set<uint64_t> connected_;
   std::vector<std::string> asked_;
+  std::vector<std::string> offered_;
   absl::StatusOr<kv::ClusterMap> answer_ = absl::UnavailableError("down");
 };
 
@@ -57,6 +61,19 @@ TEST_F(MapSeekerTest, AsksNobodyWhenAMajorityOfTheOthersIsConnected) {
   Connect(2);
   EXPECT_FALSE(seeker.Round());
   EXPECT_THAT(asked_, IsEmpty());
+}
+
+TEST_F(MapSeekerTest, OffersAChangedMapToDisconnectedNeighborsInTurn) {
+  MapSeeker seeker(Parts());
+  Connect(1);
+  Connect(3);
+  seeker.Round();
+  EXPECT_THAT(offered_, IsEmpty());
+  auto newer = std::make_shared<kv::ClusterMap>(FiveServers());
+  newer->epoch = 2;
+  maps_.Offer(newer);
+  for (int i = 0; i < 3; ++i) seeker.Round();
+  EXPECT_THAT(offered_, ElementsAre("c:1", "e:1", "c:1"));
 }
 
 TEST_F(MapSeekerTest, AsksThoseItMissesInTurn) {

@@ -68,7 +68,7 @@ class RpcJoinTest : public RpcFixture {
 TEST_F(RpcJoinTest, InquireAnswersWhatTheNodeKnows) {
   Start(Options());
   for (const char* own : {"10.0.0.1:5", "10.0.0.2:5"}) {
-    const auto answer = InquireAt(address(), own, kPatience);
+    const auto answer = InquireAt(address(), {own}, kPatience);
     ASSERT_TRUE(answer.ok()) << answer.status();
     EXPECT_EQ(answer->cluster_id, 7390u);
     EXPECT_EQ(answer->map, std::string(2 << 20, 'm'));
@@ -77,11 +77,12 @@ TEST_F(RpcJoinTest, InquireAnswersWhatTheNodeKnows) {
     EXPECT_FALSE(answer->met_as_another);
   }
   EXPECT_EQ(asked(), 2u);
-  EXPECT_TRUE(InquireAt(address(), "10.0.0.1:5", kPatience, 8)->met_as_another);
+  EXPECT_TRUE(
+      InquireAt(address(), {"10.0.0.1:5", 8}, kPatience)->met_as_another);
   EXPECT_EQ(asked(), 3u);
   for (const std::string& own :
        {std::string(), std::string("nowhere"), std::string(5000, 'x') + ":1"}) {
-    EXPECT_EQ(InquireAt(address(), own, kPatience).status().code(),
+    EXPECT_EQ(InquireAt(address(), {own}, kPatience).status().code(),
               absl::StatusCode::kInvalidArgument);
   }
   EXPECT_EQ(asked(), 3u);
@@ -89,14 +90,14 @@ TEST_F(RpcJoinTest, InquireAnswersWhatTheNodeKnows) {
 
 TEST_F(RpcJoinTest, NobodyThereAndNobodyReady) {
   const std::string nobody = absl::StrCat("127.0.0.1:", FreePort());
-  EXPECT_EQ(InquireAt(nobody, "a:1", kPatience).status().code(),
+  EXPECT_EQ(InquireAt(nobody, {"a:1"}, kPatience).status().code(),
             absl::StatusCode::kUnavailable);
   EXPECT_EQ(JoinAt(nobody, Sample(), kPatience).status().code(),
             absl::StatusCode::kUnavailable);
   // Bound and not started.
   auto server = RpcServer::Create(Options());
   ASSERT_TRUE(server.ok());
-  EXPECT_EQ(InquireAt(absl::StrCat("127.0.0.1:", (*server)->port()), "a:1",
+  EXPECT_EQ(InquireAt(absl::StrCat("127.0.0.1:", (*server)->port()), {"a:1"},
                       absl::Milliseconds(50))
                 .status()
                 .code(),
@@ -163,7 +164,7 @@ TEST_F(RpcJoinTest, JoinsThatMakeNoSenseAreNotAsked) {
 
 TEST_F(RpcJoinTest, WithoutSomeoneToAskItIsUnavailable) {
   Start();
-  EXPECT_EQ(InquireAt(address(), "a:1", kPatience).status().code(),
+  EXPECT_EQ(InquireAt(address(), {"a:1"}, kPatience).status().code(),
             absl::StatusCode::kUnavailable);
   EXPECT_EQ(JoinAt(address(), Sample(), kPatience).status().code(),
             absl::StatusCode::kUnavailable);
