@@ -91,8 +91,9 @@ class OfferReceiver {
     LogWarn(EventType::kStorage, LogField("peer", call.address), call.address,
             " is running with the data of another cluster with the same id: "
             "one of the two clusters was created from empty data directories "
-            "while servers of the other still had data. They share no keys. "
-            "Stop the servers of the cluster that you do not need");
+            "while servers of the other still had data. Clients cannot tell "
+            "them apart, and a request may reach either. Stop the servers of "
+            "the cluster that you do not need");
   }
 
  private:
