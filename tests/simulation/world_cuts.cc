@@ -19,7 +19,7 @@ namespace {
 
 // With a slow clock, and a write to the WAL that is in progress.
 constexpr uint64_t kLongestPauseNanos = (kv::kMaxPauseMs + 70) * kMillisecond;
-// Events that are proposed before the next trim is.
+// Events that are proposed before the next trim is, unless a burst is larger.
 constexpr uint64_t kFeedSlackBytes = 16'000;
 
 template <typename Kind>
@@ -167,9 +167,8 @@ void Cuts::CheckPauseEnds(raft::GroupId group) {
 void Cuts::CheckFeeds() {
   const Profile& p = world_->profile();
   // The feed is cut at marks, which lie a quarter of the bound apart.
-  const uint64_t bound =
-      std::max(p.feed_keep_bytes, p.feed_backup_bytes) * 3 / 2 +
-      kFeedSlackBytes;
+  const uint64_t kept =
+      std::max(p.feed_keep_bytes, p.feed_backup_bytes) * 3 / 2;
   const auto map = world_->NewestMap();
   for (size_t n = 0; map != nullptr && n < map->groups.size(); ++n) {
     const raft::GroupId group = map->groups[n].id;
@@ -178,8 +177,17 @@ void Cuts::CheckFeeds() {
     if (state == nullptr) continue;
     const uint64_t bytes =
         state->feed().table().StoredBytes(state->feed().size());
+    Feed& feed = feeds_[group];
+    const uint64_t written = state->feed().size().bytes;
+    if (written > feed.written) {
+      feed.largest_burst = std::max(feed.largest_burst, written - feed.written);
+    }
+    feed.written = written;
+    // A trim cannot split a burst, and a check may fall in the middle of one.
+    const uint64_t bound =
+        kept + std::max(kFeedSlackBytes, 2 * feed.largest_burst);
     // A change of leader delays a trim, so an excess counts only if it grows.
-    const uint64_t before = std::exchange(feed_bytes_[group], bytes);
+    const uint64_t before = std::exchange(feed.stored, bytes);
     if (before <= bound || bytes <= before) continue;
     world_->checks().Fail(absl::StrCat("P26 group ", group.value(), " keeps ",
                                        bytes, " bytes of events, more than ",

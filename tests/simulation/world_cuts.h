@@ -35,8 +35,14 @@ class Cuts {
   SimProgram& program_;
   BackupChecks& checks_;
   sim::SimRandom random_;
-  uint64_t held_until_ = 0;                       // rounds leave no earlier
-  std::map<raft::GroupId, uint64_t> feed_bytes_;  // at the last check
+  uint64_t held_until_ = 0;  // rounds leave no earlier
+  // Bytes of events, as of the last check.
+  struct Feed {
+    uint64_t stored = 0;
+    uint64_t written = UINT64_MAX;
+    uint64_t largest_burst = 0;  // between two checks
+  };
+  std::map<raft::GroupId, Feed> feeds_;
 };
 
 }  // namespace kv739::world

@@ -118,6 +118,14 @@ TEST_F(WorldTest, AServerThatOnlyLaterOnesHaveMetJoinsAgain) {
   EXPECT_GT(Run(options).joins, 5u);
 }
 
+// Over 20 kB of events fall between two trims, and are kept or deleted whole.
+TEST_F(WorldTest, ABurstOfEventsMayExceedTheBoundOfTheFeed) {
+  Options options;
+  options.seed = 22499951752631;
+  options.seconds = 60;
+  EXPECT_EQ(Run(options).copies_put_back, 1u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
