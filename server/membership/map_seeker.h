@@ -6,11 +6,11 @@
 // its map is old, it would wait for ever for
 // streams that do not come. So a node that has no stream with a majority of its
 // neighbors (neighbors.h) asks, one after the other, those that it misses for
-// their maps. It is no burden in a partition: one small call each kPause.
+// their maps.
 //
 // The servers that such a node knows may all be down, and it rejects those that
-// joined later. So every node also offers its map to disconnected neighbors,
-// one in each round.
+// joined later. So every node also offers its map to disconnected neighbors.
+// A round makes at most one request and one offer, even in a partition.
 //
 // Threads: one of its own, which blocks for the answers. The functions of Parts
 // are called there, and so are the listeners of the maps.
