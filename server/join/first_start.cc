@@ -80,6 +80,27 @@ bool HasUnlistedServers(const kv::ClusterMap& map, const kv::ClusterMap& own) {
   });
 }
 
+// Whether a server may have run without meeting those outside its groups and
+// group 0 (server/membership/neighbors.h).
+bool IsSparse(const kv::ClusterMap& map) {
+  return map.nodes.size() > kv::kMostServersOfFullMesh &&
+         !KV739_PLANTED(M9_distant_servers_are_believed);
+}
+
+// Whether a running server would have met this one if it had run before.
+bool HasRunningNeighbor(const kv::ClusterMap& map, raft::NodeId id,
+                        absl::Span<const Asked> asked) {
+  const kv::GroupInfo* directory = map.FindGroup(kv::kDirectoryGroup);
+  if (!IsSparse(map) || directory == nullptr || directory->Concerns(id))
+    return true;
+  return GoesOnWithout(map, id, asked) ||
+         absl::c_any_of(asked, [&](const Asked& other) {
+           const kv::NodeInfo* node = map.FindNode(other.server);
+           return IsRunning(other) && node != nullptr &&
+                  directory->Concerns(node->id);
+         });
+}
+
 std::vector<std::string> Silent(absl::Span<const Asked> asked) {
   std::vector<std::string> names;
   for (const Asked& other : asked) {
@@ -207,7 +228,10 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     const bool met = absl::c_any_of(asked, [](const Asked& other) {
       return IsRunning(other) && other.reply->met;
     });
-    if (met || in_file == nullptr || known->id != in_file->id ||
+    // The level rises only while all servers are connected to group 0.
+    const bool all_have_run =
+        IsSparse(*start.map) && start.map->feature_level > 0;
+    if (met || all_have_run || in_file == nullptr || known->id != in_file->id ||
         HasUnlistedServers(*start.map, own)) {
       start.kind = FirstStart::Kind::kJoin;
       return start;
@@ -245,6 +269,13 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
   }
   if (start.map == nullptr) {
     start.map = std::make_shared<const kv::ClusterMap>(*smallest);
+  } else if (may_lack != MayLack::kAnybody &&
+             !HasRunningNeighbor(*start.map, in_file->id, asked)) {
+    return Wait(
+        {}, "",
+        {"waiting for a member of group 0 to start, because the running "
+         "servers cannot tell whether this one has lost its data. If group 0 "
+         "has lost its data, see `kv739 recover plan`"});
   } else if (IsSpare(*start.map, listen)) {
     // It has no data that could matter. But who has met it would refuse it for
     // ever under the id of its line, and may be among those that are silent.

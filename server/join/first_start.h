@@ -13,6 +13,10 @@
 // waits a moment for all where the cluster runs, and then joins as a new
 // server: one that is silent may have met it, and would refuse it for ever.
 //
+// In a large cluster only its neighbors have met a server, and they may be lost
+// too. So it joins if the map shows that all servers have run. Until then it
+// needs a reply from a running member of group 0, or from those majorities.
+//
 // Servers whose files have the same lines in another order would draw different
 // ids for the cluster: all take the smallest of those that they would draw.
 //

@@ -1,5 +1,7 @@
 #include "server/join/joining_pause.h"
 
+#include <algorithm>
+
 #include "absl/random/random.h"
 #include "server/base/clock.h"
 #include "server/os/exit_code.h"
@@ -18,7 +20,7 @@ bool PauseStart(const MembershipConfig& config, absl::string_view why,
   if (config.on_wait) config.on_wait(why);
   static const absl::Time first = MonotonicTime();
   if (MonotonicTime() - first >= kUsualWait) {
-    TellServiceManagerToWait(why, absl::Seconds(30));
+    TellServiceManagerToWait(why, std::max(absl::Seconds(30), 2 * pause));
   }
   static const Notification never;
   const Notification* cancel =

@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "server/base/clock.h"
 #include "server/join/inquiries.h"
 #include "server/join/joining_pause.h"
 #include "server/log/logging.h"
@@ -17,9 +18,15 @@ namespace {
 constexpr absl::Duration kVoucherTimeout = absl::Seconds(15);
 // So the voucher gets about 40 inquiries per second.
 constexpr absl::Duration kPausePerServer = absl::Milliseconds(30);
-// Then each server finds out for itself which ones are missing.
-constexpr int kMostPauses = 20;
-constexpr int kPausesBeforeWarning = 5;
+// After this many failed inquiries, each server finds out for itself which ones
+// are missing.
+constexpr int kMostFailures = 20;
+// Added to the pause while the voucher is slow: it needs CPU for its own
+// inquiries.
+constexpr absl::Duration kLongestBackoff = absl::Seconds(30);
+constexpr int kPausesBeforeExplaining = 20;
+constexpr int kFailuresBeforeWarning = 5;
+constexpr int kPausesPerProbe = 5;
 
 bool UsesVoucher(const MembershipConfig& config) {
   return config.cluster.servers.size() > kv::kMostServersOfFullMesh &&
@@ -66,15 +73,19 @@ std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
                                 }) -
                 lines.begin();
   bool cluster_runs = false;
-  for (int pauses = 0; pauses < kMostPauses; ++pauses) {
+  for (int pauses = 0, failures = 0; failures < kMostFailures; ++pauses) {
+    const absl::Time asked_at = MonotonicTime();
     const auto reply =
         questions.inquire(voucher, config.listen, kVoucherTimeout);
+    absl::Duration pause = lines.size() * kPausePerServer;
+    if (reply.ok())
+      pause += std::min(pauses * (MonotonicTime() - asked_at), kLongestBackoff);
     if (IsRunning(reply)) {
       if (!absl::c_linear_search(reply->vouched, presence->nonce()))
         return nullptr;
       // The rules for a server that the map has dropped or replaced still hold.
-      const auto start = DecideFirstStart(own, config.listen,
-                                          {{voucher, reply}}, MayLack::kNobody);
+      const auto start = DecideFirstStart(
+          own, config.listen, {{voucher, reply}}, MayLack::kAnybody);
       const bool begins = start.ok() && start->kind == FirstStart::Kind::kBegin;
       return begins ? start->map : nullptr;
     }
@@ -82,18 +93,19 @@ std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
         (reply.ok() && !DescribeDifference(own, *reply->map, "").empty())) {
       return nullptr;
     }
-    if (pauses == kPausesBeforeWarning && !reply.ok()) {
+    if (!reply.ok() && failures++ == kFailuresBeforeWarning) {
       LogWarn(EventType::kServer, "not started yet: waiting for ",
               voucher.ToString(), ", which is not responding");
+    } else if (pauses == kPausesBeforeExplaining) {
+      LogWarn(EventType::kServer, "not started yet: ", reason);
     }
-    // A server with a new disk must not wait for a voucher that is down.
+    // A server with a new disk must not wait for a voucher that is down or
+    // stuck.
     cluster_runs =
-        (pauses == 0 || !reply.ok()) &&
+        (pauses % kPausesPerProbe == 0 || !reply.ok()) &&
         IsRunning(questions.inquire(lines[++next % lines.size()].address,
                                     config.listen, kVoucherTimeout));
-    if (!cluster_runs &&
-        !PauseStart(config, reason, lines.size() * kPausePerServer))
-      break;
+    if (!cluster_runs && !PauseStart(config, reason, pause)) break;
   }
   return nullptr;
 }
@@ -104,10 +116,11 @@ std::vector<uint64_t> Vouch(const MembershipConfig& config,
   if (!UsesVoucher(config) || AwaitsVoucher(config) || !AreAllNew(asked))
     return {};
   Inquiries again(config, questions);
-  constexpr int kMostRounds = 4;
+  constexpr int kMostRounds = 6;
   for (int round = 0; round < kMostRounds && !AreAllNew(again.asked());
        ++round) {
     again.AskSome();
+    again.AskSkipped();
   }
   if (!AreAllNew(again.asked()) && !KV739_PLANTED(M9_vouched_after_one_round))
     return {};

@@ -5,7 +5,8 @@
 // all others twice. If all are new both times, it vouches for the nonces of the
 // first round: nobody had data after such a server had begun to wait, so nobody
 // can have met its earlier life. The others ask only that server, and take the
-// long way if it does not vouch for them.
+// long way if it is down, or if the cluster runs and it has not vouched for
+// them.
 //
 // One thread, which blocks for the replies.
 #ifndef KV739_SERVER_JOIN_VOUCHING_H_

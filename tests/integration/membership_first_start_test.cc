@@ -162,6 +162,29 @@ TEST_F(FirstStartsTest, ADirectoryOfAnotherLifeIsNamedAsThat) {
   })) << cluster().LogTails();
 }
 
+// The survivors were never connected to the servers of group 1.
+TEST_F(FirstStartsTest, AGroupThatLostItsDisksWithGroupZeroDoesNotStartEmpty) {
+  ASSERT_NO_FATAL_FAILURE(
+      StartClusterWith({.servers = 16, .failed = ProgramFailed}));
+  ASSERT_TRUE(Eventually([&] {
+    const auto map = cluster().NewestMap();
+    const auto status = cluster().Status(10);
+    return map.ok() && map->feature_level() > 0 && status.ok() &&
+           status->map_epoch() >= map->epoch();
+  }));
+  for (int i = 0; i < 10; ++i) cluster().KillHard(i);
+  for (int i = 0; i < 10; ++i) {
+    fs::remove_all(cluster().data_dir(i));
+    ASSERT_TRUE(cluster().Restart(i).ok());
+  }
+  // It finds the cluster first, because the next line of the file is running.
+  EXPECT_TRUE(Eventually([&] {
+    return absl::StrContains(ReadFile(cluster().log_path(9)),
+                             "may have run before");
+  })) << cluster().LogTails();
+  for (int i = 0; i < 10; ++i) EXPECT_FALSE(cluster().Status(i).ok()) << i;
+}
+
 // Three servers that grow to five while the third is down.
 class GrownClusterTest : public ClusterTest {
  protected:

@@ -88,7 +88,7 @@ void LargeCluster::Inquire(Server* server) {
   const absl::StatusOr<server::FirstStart> start = server::DecideFirstStart(
       *first_, server->info().address,
       {{voucher->info().address, server::InquiryReply{map}}},
-      server::MayLack::kNobody);
+      server::MayLack::kAnybody);
   KV739_KV_CHECK(start.ok() && start->kind == server::FirstStart::Kind::kBegin,
                  "a server of a new cluster does not begin");
   server->Start(start->map);

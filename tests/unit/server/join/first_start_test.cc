@@ -93,6 +93,42 @@ TEST_F(FirstStartTest, AGroupWhoseMajorityRunsHasDoneNothingWithAStranger) {
   EXPECT_EQ(KindOf("rrr------"), Kind::kBegin);
 }
 
+// Twenty servers. The first five others are group 0, and the next four are in
+// this server's group.
+class LargeFirstStartTest : public FirstStartTest {
+ protected:
+  LargeFirstStartTest() {
+    ours_ = "h:2\nh:3\nh:4\nh:5\nh:6\nh:1\n";
+    for (int port = 7; port <= 20; ++port) {
+      absl::StrAppend(&ours_, "h:", port, "\n");
+    }
+    theirs_ = ours_;
+    cluster_ = Map(ours_);
+  }
+};
+
+TEST_F(LargeFirstStartTest, ARaisedFeatureLevelShowsThatItHasRun) {
+  cluster_.feature_level = kv::kNeighborLevel;
+  EXPECT_EQ(KindOf("nnnnnnnnnrrrrrrrrrr"), Kind::kJoin);
+  EXPECT_EQ(KindOf("------------------r", MayLack::kAnybody), Kind::kJoin);
+  // Group 0 may have new members that never met this server.
+  EXPECT_EQ(KindOf("rrrrrnnnnrrrrrrrrrr"), Kind::kJoin);
+}
+
+TEST_F(LargeFirstStartTest, OnlyNeighborsCanConfirmThatItIsNew) {
+  EXPECT_EQ(KindOf("nnnnnnnnnrrrrrrrrrr"), Kind::kWait);
+  EXPECT_THAT(Decide("nnnnnnnnnrrrrrrrrrr")->reason, HasSubstr("group 0"));
+  EXPECT_EQ(KindOf("nnnnnnnnnnnnnnnnnnn"), Kind::kBegin);
+  EXPECT_EQ(KindOf("nnnnrnnnnrrrrrrrrrr"), Kind::kBegin);
+  EXPECT_EQ(KindOf("-----rrrnrrrrrrrrrr"), Kind::kBegin);
+  EXPECT_EQ(KindOf("-----nnnnrrrrrrrrrr", MayLack::kAnybody), Kind::kBegin);
+  // All servers are neighbors of a member of group 0.
+  ours_ = theirs_ =
+      "h:1\nh:2\nh:3\nh:4\nh:5\nh:6\n" + ours_.substr(ours_.find("h:7"));
+  cluster_ = Map(ours_);
+  EXPECT_EQ(KindOf("nnnnnnnnnrrrrrrrrrr"), Kind::kBegin);
+}
+
 TEST_F(FirstStartTest, SparesThatAreLateHoldNobodyUp) {
   ours_ = theirs_ = absl::StrCat(kFive, "h:6\nh:7\n");
   cluster_ = Map(ours_);

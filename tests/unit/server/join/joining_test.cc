@@ -277,6 +277,62 @@ TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
   }
 }
 
+TEST_F(HundredServersTest, TheVoucherNeedNotBeInGroupZero) {
+  std::ranges::reverse(config_.cluster.servers);
+  config_.listen = At("h:50");
+  cluster_ = kv::InitialClusterMap(config_.cluster);
+  questions_.inquire = [&](const kv::Address&, const kv::Address&,
+                           absl::Duration) {
+    ++calls_;
+    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                        .vouched = {7}};
+  };
+  EXPECT_FALSE(Begin()->joining);
+  EXPECT_EQ(calls_, 1u);
+}
+
+TEST_F(HundredServersTest, ASlowVoucherDoesNotMakeEveryServerAskAll) {
+  config_.cluster.servers.resize(kv::kMostServersOfFullMesh + 1);
+  config_.listen = At("h:9");
+  cluster_ = kv::InitialClusterMap(config_.cluster);
+  std::atomic<int> voucher_calls = 0;
+  questions_.inquire = [&](const kv::Address& to, const kv::Address&,
+                           absl::Duration) {
+    if (to.port != 1) ++calls_;
+    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                        .is_new = to.port != 1 || ++voucher_calls <= 21,
+                        .vouched = {7}};
+  };
+  EXPECT_FALSE(Begin()->joining);
+  EXPECT_LE(calls_, 5u);
+}
+
+TEST_F(HundredServersTest, ASlowServerDoesNotPreventVouching) {
+  std::atomic<int> timeouts = 0;
+  questions_.inquire = [&](const kv::Address& to, const kv::Address&,
+                           absl::Duration) -> absl::StatusOr<InquiryReply> {
+    if (++calls_ > 99 && ++timeouts <= 50)
+      return absl::DeadlineExceededError("slow");
+    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                        .is_new = true,
+                        .nonce = to.port};
+  };
+  EXPECT_EQ(Begin()->vouched.size(), 99u);
+}
+
+TEST_F(HundredServersTest, GroupZeroIsAskedInEveryRoundOnceOthersRun) {
+  config_.listen = At("h:50");
+  questions_.inquire = [&](const kv::Address& to, const kv::Address&,
+                           absl::Duration) {
+    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
+                        .is_new = ++calls_ <= 99 && to.port != 100};
+  };
+  Inquiries inquiries(config_, questions_);
+  for (int round = 0; round < 3; ++round) inquiries.AskSome();
+  EXPECT_FALSE(inquiries.asked().front().reply->is_new);
+  EXPECT_EQ(calls_, 100u);
+}
+
 TEST_F(JoiningTest, AnOperatorMaySayThatTheMissingAreGone) {
   silent_ = 1 << 20;
   config_.new_cluster = true;
