@@ -12,6 +12,7 @@
 #include "client/admin/steady_time.h"
 #include "client/grpc_call.h"
 #include "client/rejection.h"
+#include "kv/base/types.h"
 #include "kv/request/recovery.h"
 #include "proto/grpc_channel.h"
 #include "proto/grpc_clock.h"
@@ -201,15 +202,17 @@ void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
                             const CallOptions& options) {
   using Clock = std::chrono::steady_clock;
   std::vector<InFlight> flights(calls.size());
-  // This thread does all TLS handshakes, which must not count as the servers'
-  // delay.
-  constexpr absl::Duration kPerHandshake = absl::Milliseconds(30);
+  // This thread opens all connections, which must not count as the servers'
+  // delay. Without TLS, that matters only in a large cluster.
+  const bool tls = security_->has_tls();
+  const absl::Duration per_connection = absl::Milliseconds(tls ? 30 : 10);
+  const size_t included = tls ? 1 : 2 * kv::kMostServersOfFullMesh;
   absl::Duration timeout = options.timeout;
   for (size_t i = 0; i < calls.size(); ++i) {
     flights[i].channel = ChannelTo(calls[i]->address);
-    if (i > 0 && security_->has_tls() &&
+    if (i >= included &&
         flights[i].channel->GetState(false) != GRPC_CHANNEL_READY) {
-      timeout += kPerHandshake;
+      timeout += per_connection;
     }
   }
   timeout = std::min(timeout, options.deadline - SteadyNow());

@@ -43,9 +43,11 @@ std::string Margin(const ClusterView& view) {
 }
 
 std::string VerdictLine(const ClusterView& view, bool use_color) {
+  const std::string problems = JoinSome(
+      view.problems, view.servers.size() > kShownWholeServers ? kShownOfLarge
+                                                              : kShownProblems);
   if (view.verdict == Verdict::kUnreachable) {
-    return Paint("UNREACHABLE", Color::kRed, use_color) + ": " +
-           absl::StrJoin(view.problems, "; ");
+    return Paint("UNREACHABLE", Color::kRed, use_color) + ": " + problems;
   }
   const auto spares =
       std::count_if(view.servers.begin(), view.servers.end(),
@@ -59,11 +61,8 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
     return absl::StrCat(line, Paint("OK", Color::kGreen, use_color), ": ",
                         Margin(view));
   }
-  return absl::StrCat(
-      line, Paint("DEGRADED", Color::kRed, use_color), ": ",
-      JoinSome(view.problems, view.servers.size() > kShownWholeServers
-                                  ? kShownOfLarge
-                                  : kShownProblems));
+  return absl::StrCat(line, Paint("DEGRADED", Color::kRed, use_color), ": ",
+                      problems);
 }
 
 std::string ZonesLine(const admin::ZonesView& zones) {

@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "client/command/report/status_view.h"
 #include "kv/base/types.h"
 #include "kv/text/text.h"
 #include "tests/unit/command/fake_cluster.h"
@@ -220,6 +221,19 @@ TEST_F(StatusTest, ManyDeadServersOfALargeClusterShareARow) {
   kinds[0] = kUp;
   Start(kinds);
   EXPECT_THAT(Kv739({"status"}).out, HasSubstr("with such a note not shown"));
+}
+
+// A busy server may return its map in time, but not its status.
+TEST_F(StatusTest, TheVerdictStaysShortIfOnlyAMapArrives) {
+  Start(std::vector(45, kDown));
+  admin::ClusterAnswers answers{*cluster_->map(), {}};
+  for (size_t i = 0; i < 45; ++i) {
+    answers.servers.push_back(
+        {cluster_->address(i), absl::DeadlineExceededError("no response"), {}});
+  }
+  const std::string text = StatusText(admin::BuildView(answers, {}), false);
+  EXPECT_THAT(text, StartsWith("UNREACHABLE: "));
+  EXPECT_LT(text.find('\n'), 300u) << text;
 }
 
 TEST_F(StatusTest, NobodyAnswers) {
