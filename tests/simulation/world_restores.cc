@@ -8,6 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
 #include "kv/directory/directory.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/world.h"
@@ -116,7 +117,11 @@ void Restores::Plan(const Backups& source, const CheckedPoint& point) {
 void Restores::PlanInheritance() {
   const Backups& source = *world_->earlier()->backups();
   Plan(source, *DrawPoint(source.checks(), &random_));
-  for (const auto& [key, value] : job_->keys) model().AddKey(key);
+  for (const auto& [key, value] : job_->keys) {
+    model().AddKey(key);
+    // The restore's check of the feature level may name a page's deleted owner.
+    model().AddKey(std::string(kv::OwnerOfKey(key)));
+  }
   inheriting_ = true;
   sessions_.insert(source.restores().random_sessions_.begin(),
                    source.restores().random_sessions_.end());

@@ -126,6 +126,13 @@ TEST_F(WorldTest, ABurstOfEventsMayExceedTheBoundOfTheFeed) {
   EXPECT_EQ(Run(options).copies_put_back, 1u);
 }
 
+TEST_F(WorldTest, ABackupWithPagesOfADeletedCollectionIsRestored) {
+  Options options;
+  options.seed = 36029180750059;
+  options.seconds = 60;
+  EXPECT_EQ(Run(options).new_clusters, 1u);
+}
+
 // Without a Tick in front of it, an append behind a cutover sees an expired
 // key.
 TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
