@@ -734,6 +734,7 @@ absl::Status NodeImpl::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.zone = zone_;
+  options.all_starting = membership_.all_starting;
   options.take_redis_batch = [this](Operation* batch) {
     return redis_batches_->Take(batch);
   };

@@ -87,7 +87,8 @@ class Host::Impl final : public Host {
             [this](std::vector<Operation> operations) {
               Submit(std::move(operations));
             },
-            options.planner.tick_ms, options.full_mesh_servers),
+            options.planner.tick_ms, options.full_mesh_servers,
+            options.all_starting),
         reports_(options.self, parts_, &directory_),
         flusher_(parts.engine, parts.background, gate_),
         store_(parts.engine, parts.clock,

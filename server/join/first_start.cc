@@ -101,6 +101,13 @@ bool HasRunningNeighbor(const kv::ClusterMap& map, raft::NodeId id,
          });
 }
 
+// The map may have several former servers with this address.
+bool WasDeclaredLost(const kv::ClusterMap& map, const kv::Address& address) {
+  return absl::c_any_of(map.nodes, [&](const kv::NodeInfo& node) {
+    return node.address == address && map.recovery.order.IsLost(node.id);
+  });
+}
+
 std::vector<std::string> Silent(absl::Span<const Asked> asked) {
   std::vector<std::string> names;
   for (const Asked& other : asked) {
@@ -112,7 +119,7 @@ std::vector<std::string> Silent(absl::Span<const Asked> asked) {
 absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
   return absl::InvalidArgumentError(absl::StrCat(
       listen.ToString(), " is not a member of the cluster (",
-      kv::Counted(map.nodes.size(), "server"), ", map epoch ", map.epoch,
+      kv::Counted(Addresses(map).size(), "server"), ", map epoch ", map.epoch,
       "); to add it, start it with --join. If it is a member "
       "under another name, use the name in the cluster map: ",
       Names(Addresses(map))));
@@ -218,7 +225,7 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
   start.map = *running;
   if (start.map != nullptr) {
     const kv::NodeInfo* known = start.map->FindNode(listen);
-    if (known != nullptr && start.map->recovery.order.IsLost(known->id)) {
+    if (WasDeclaredLost(*start.map, listen)) {
       start.kind = FirstStart::Kind::kJoin;
       return start;
     }
@@ -274,8 +281,7 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     return Wait(
         {}, "",
         {"waiting for a member of group 0 to start, because the running "
-         "servers cannot tell whether this one has lost its data. If group 0 "
-         "has lost its data, see `kv739 recover plan`"});
+         "servers cannot tell whether this one has lost its data"});
   } else if (IsSpare(*start.map, listen)) {
     // It has no data that could matter. But who has met it would refuse it for
     // ever under the id of its line, and may be among those that are silent.

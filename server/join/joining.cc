@@ -377,6 +377,7 @@ class Beginner {
       presence = *std::move(opened);
       if (const Map map =
               AwaitVoucher(config_, questions_, *file_map_, presence.get())) {
+        result_.all_starting = true;
         return BeginAsFirst(map);
       }
     }
@@ -409,6 +410,7 @@ class Beginner {
       if (!start.ok()) return WithExit(start.status(), kExitUsage);
       if (!waits) {
         result_.vouched = Vouch(config_, questions_, asked);
+        result_.all_starting = !result_.vouched.empty();
         presence.reset();  // its port is needed
         if (config_.new_cluster &&
             absl::c_any_of(

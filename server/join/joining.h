@@ -129,6 +129,7 @@ struct Membership {
   // still: a new directory gets these replicas.
   kv::ClusterMap first;
   bool joining = false;
+  bool all_starting = false;  // a voucher has found that all servers are new
   std::vector<uint64_t> vouched;  // see vouching.h
   kv::NodeInfo self;              // with the ports that it is to use
 };

@@ -56,7 +56,8 @@ void Neighbors::ReadMap() {
       static_cast<size_t>(absl::c_count_if(map.nodes, [](const auto& node) {
         return node.state != kv::NodeState::kLeft;
       }));
-  const bool is_new = map.feature_level == 0 && now_ms_ < kNewClusterMs;
+  const bool is_new = options_.all_starting && map.feature_level == 0 &&
+                      now_ms_ < kNewClusterMs;
   const bool has_rosters = map.feature_level >= kv::kNeighborLevel;
   const bool sparse =
       servers > options_.full_mesh_servers && (has_rosters || is_new);

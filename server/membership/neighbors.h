@@ -5,7 +5,8 @@
 //   - the servers with a free place, while one of its groups may need one,
 //   - for kLingerMs, every server that it has a message for.
 // In a small cluster, and in one with servers of an earlier release, all
-// servers are neighbors.
+// servers are neighbors. So they are while a server has never run, because only
+// those that have met a server can then tell that it has lost its disk.
 //
 // The members of group 0 tell the others which servers they are connected to,
 // and from which host (NodeMessage::Kind::kRoster). So IsThere() and Hosts()
@@ -50,6 +51,7 @@ class Neighbors {
     raft::NodeId self;
     size_t full_mesh_servers = SIZE_MAX;  // largest size of a full mesh
     uint64_t tick_ms = 20;
+    bool all_starting = true;  // see HostOptions
   };
   // By server; the host is numeric.
   using Roster = std::map<raft::NodeId, std::string>;

@@ -160,6 +160,22 @@ TEST_F(FirstStartTest, AnOperatorMaySayThatTheMissingAreGone) {
   EXPECT_EQ(KindOf("rn--", MayLack::kAnybody), Kind::kBegin);
 }
 
+TEST_F(FirstStartTest, ALostServerJoinsEvenIfItsDiskWasReplacedBefore) {
+  kv::NodeInfo former = *cluster_.FindNode(At("h:1"));
+  std::erase(cluster_.nodes, former);
+  former.state = kv::NodeState::kLeft;
+  for (const uint64_t id : {2, 1}) {
+    former.id = raft::NodeId(id);
+    cluster_.nodes.insert(cluster_.nodes.begin(), former);
+  }
+  EXPECT_THAT(std::string(Decide("rrrr").status().message()),
+              HasSubstr("not a member of the cluster (4 servers"));
+  for (const uint64_t id : {1, 2}) {
+    cluster_.recovery.order.lost = {raft::NodeId(id)};
+    EXPECT_EQ(KindOf("rrrr"), Kind::kJoin) << id;
+  }
+}
+
 TEST_F(FirstStartTest, AStrangerIsToldTheNamesOfTheCluster) {
   cluster_ = Map("localhost:1\nlocalhost:2\nlocalhost:3\n");
   EXPECT_THAT(std::string(Decide("rrrr").status().message()),

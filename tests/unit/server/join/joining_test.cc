@@ -273,6 +273,7 @@ TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
     const auto membership = Begin();
     ASSERT_TRUE(membership.ok()) << membership.status();
     EXPECT_EQ(membership->joining, vouched != 7);
+    EXPECT_EQ(membership->all_starting, vouched == 7);
     EXPECT_EQ(calls_.exchange(0) == 1, vouched == 7);
   }
 }

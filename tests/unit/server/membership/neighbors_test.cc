@@ -93,6 +93,20 @@ TEST(Neighbors, SmallClustersAndEarlierReleasesConnectAllServers) {
   EXPECT_EQ(first.wires.wanted, std::nullopt);
 }
 
+TEST(Neighbors, AllServersConnectWhileOneMayNeverHaveRun) {
+  for (const uint32_t level : {0u, kv::kNeighborLevel}) {
+    const auto map = std::make_shared<kv::ClusterMap>(MapOfServers(100, level));
+    const MapHolder maps(map);
+    NeighborWires wires;
+    Neighbors({.self = map->groups[2].members[0],
+               .full_mesh_servers = 15,
+               .all_starting = false},
+              &maps, &wires)
+        .OnNewMap();
+    EXPECT_EQ(wires.wanted.has_value(), level != 0);
+  }
+}
+
 TEST(Neighbors, IncludeTheOtherGroupOfAMove) {
   kv::ClusterMap map = MapOfServers(100);
   kv::SlotMove& move = map.moves.emplace_back();
