@@ -69,3 +69,5 @@ kv739_add_test(crash_points_test simulation_tests ARGS crash_points_test.cc
 
 # Long ones, with which ctest begins.
 set_tests_properties(crash_points_test world_sim_test PROPERTIES COST 40)
+# It shares its core with other tests, and needs up to two minutes of CPU.
+set_tests_properties(world_sim_test PROPERTIES TIMEOUT 900)
