@@ -615,7 +615,7 @@ absl::Status NodeImpl::Listen() {
   history_ = std::make_shared<History>(self_.id, Clock::Real(), ProcessorNanos);
   options.history = history_;
   options.node = AnswerOverTheNetwork(
-      &maps_, directory_.get(), membership_.vouched,
+      &maps_, directory_.get(),
       [this](const kv::DirectoryChange& change, DirectoryDone done) {
         // A second server would make the old address permanent.
         if (address_keeper_ != nullptr && KnownAddress(self_.id) != address_) {

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -173,11 +174,26 @@ class PosixDataDirectory : public DataDirectory {
     made.cluster_id = cluster_id;
     made.node = node;
     made.address = address;
-    made.incarnation = DrawIncarnation();
+    made.incarnation = reserved_ != 0 ? reserved_ : DrawIncarnation();
     absl::Status s = WriteFileDurably(File(kIdentity), FormatIdentity(made));
     if (!s.ok()) return s;
     identity_ = made;
     return OpenContent();
+  }
+
+  // Uses the temporary file of `identity`, so that the rename which creates the
+  // identity also ends the reservation.
+  absl::StatusOr<uint64_t> ReserveIncarnation() override {
+    if (has_identity_) return identity_.incarnation;
+    const std::string path = absl::StrCat(File(kIdentity), kUnfinishedSuffix);
+    const auto found = ParseIdentity(
+        ReadWholeFile(path, kMaxIdentityBytes).value_or(""), path);
+    reserved_ = found.ok() ? found->incarnation : DrawIncarnation();
+    if (found.ok()) return reserved_;
+    absl::Status s =
+        WriteFileDurably(path, FormatIdentity({.incarnation = reserved_}));
+    if (!s.ok()) return s;
+    return reserved_;
   }
 
   absl::Status OpenContent() {
@@ -235,7 +251,10 @@ class PosixDataDirectory : public DataDirectory {
   }
 
   absl::Status CheckPeer(raft::NodeId peer, uint64_t incarnation) override;
-  absl::Status KeepLevel(uint32_t level) override;
+  absl::Status AddPeers(const PeerIncarnations& peers) override {
+    return Extend(peers, 0);
+  }
+  absl::Status KeepLevel(uint32_t level) override { return Extend({}, level); }
   bool HasMet(raft::NodeId peer) const override {
     const absl::MutexLock lock(&mutex_);
     return peers_.contains(peer);
@@ -263,6 +282,7 @@ class PosixDataDirectory : public DataDirectory {
                             "The log of this server is here.\n");
   }
 
+  absl::Status Extend(const PeerIncarnations& added, uint32_t level);
   absl::Status OpenLostLogs();
   absl::Status CheckMovable() const;
   absl::Status Move();
@@ -331,6 +351,7 @@ class PosixDataDirectory : public DataDirectory {
   const std::string path_;
   DirectoryLock lock_;
   Identity identity_;
+  uint64_t reserved_ = 0;
   bool has_identity_ = false;
   bool initialized_ = false;
   LostLogs lost_logs_;
@@ -513,21 +534,31 @@ absl::Status PosixDataDirectory::CheckPeer(raft::NodeId peer,
   return written;
 }
 
-absl::Status PosixDataDirectory::KeepLevel(uint32_t level) {
+// Adds peers to the file, and raises its level.
+absl::Status PosixDataDirectory::Extend(const PeerIncarnations& added,
+                                        uint32_t level) {
   PeerIncarnations peers;
   {
     absl::MutexLock lock(&mutex_);
     mutex_.Await(absl::Condition(
         +[](bool* writing) { return !*writing; }, &writing_));
-    if (level <= level_) return absl::OkStatus();
+    if (added.empty() && level <= level_) return absl::OkStatus();
     writing_ = true;
     peers = peers_;
+    level = std::max(level, level_);
+  }
+  for (const auto& [peer, incarnation] : added) {
+    if (peer && peer != identity_.node && incarnation != 0)
+      peers.emplace(peer, incarnation);
   }
   const absl::Status written =
       WriteFileDurably(File(kPeers), FormatPeers(peers, level));
   absl::MutexLock lock(&mutex_);
   writing_ = false;
-  if (written.ok()) level_ = level;
+  if (written.ok()) {
+    level_ = level;
+    peers_ = std::move(peers);
+  }
   return written;
 }
 
@@ -550,7 +581,8 @@ absl::StatusOr<std::string> DataDirectory::FirstObstacle(
   if (!*exists) return std::string();
   return FirstName(path, [&](const std::string& name) {
     // What a first start that was cut off leaves behind.
-    if (name == kLock || name == absl::StrCat(kIdentity, kUnfinishedSuffix)) {
+    if (name == kLock ||
+        name.starts_with(absl::StrCat(kIdentity, kUnfinishedSuffix))) {
       return false;
     }
     if (name != kWal && name != kDb) return true;

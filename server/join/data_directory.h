@@ -50,6 +50,11 @@ class DataDirectory {
   virtual absl::Status MakeIdentity(uint64_t cluster_id, raft::NodeId node,
                                     const std::string& address) = 0;
   virtual const Identity& identity() const = 0;
+  // Durably chooses the incarnation that MakeIdentity() will use, and returns
+  // the same one after a restart. The directory still counts as empty.
+  virtual absl::StatusOr<uint64_t> ReserveIncarnation() {
+    return absl::UnimplementedError("this directory cannot reserve");
+  }
   // Changes the address in the file, for the next start; identity() stays.
   // One thread; blocks.
   virtual absl::Status SaveAddress(const std::string& address) = 0;
@@ -68,7 +73,11 @@ class DataDirectory {
   // contact. FAILED_PRECONDITION when it is known under another one. Any
   // thread.
   virtual absl::Status CheckPeer(raft::NodeId peer, uint64_t incarnation) = 0;
-  // A peer with this id has been here. Any thread.
+  // Records many with one write; known peers keep their incarnations.
+  virtual absl::Status AddPeers(const PeerIncarnations& /*peers*/) {
+    return absl::UnimplementedError("this directory cannot add peers");
+  }
+  // A peer with this id has been here, or was added. Any thread.
   virtual bool HasMet(raft::NodeId peer) const = 0;
   // Of those peers and of this server. Any thread.
   virtual PeerIncarnations Incarnations() const = 0;

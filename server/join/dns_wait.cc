@@ -97,7 +97,8 @@ absl::StatusOr<Discovered> Discover(const Discovery& discovery,
   if (!has_data) {
     auto opened = questions.appear(MayFound(discovery, config.listen)
                                        ? kv::InitialClusterMap(config.cluster)
-                                       : kv::ClusterMap());
+                                       : kv::ClusterMap(),
+                                   /*incarnation=*/0);
     if (!opened.ok()) return opened.status();
     presence = *std::move(opened);
   }

@@ -50,10 +50,6 @@ std::string Members(const kv::ClusterMap& map, const kv::GroupInfo& group) {
   return Names(std::move(names));
 }
 
-bool IsRunning(const Asked& asked) {
-  return asked.reply.ok() && !asked.reply->is_new;
-}
-
 // Each group that has the node has a majority among those that run, so it has
 // decided nothing with the help of one that none of them has met.
 bool GoesOnWithout(const kv::ClusterMap& map, raft::NodeId id,
@@ -85,20 +81,6 @@ bool HasUnlistedServers(const kv::ClusterMap& map, const kv::ClusterMap& own) {
 bool IsSparse(const kv::ClusterMap& map) {
   return map.nodes.size() > kv::kMostServersOfFullMesh &&
          !KV739_PLANTED(M9_distant_servers_are_believed);
-}
-
-// Whether a running server would have met this one if it had run before.
-bool HasRunningNeighbor(const kv::ClusterMap& map, raft::NodeId id,
-                        absl::Span<const Asked> asked) {
-  const kv::GroupInfo* directory = map.FindGroup(kv::kDirectoryGroup);
-  if (!IsSparse(map) || directory == nullptr || directory->Concerns(id))
-    return true;
-  return GoesOnWithout(map, id, asked) ||
-         absl::c_any_of(asked, [&](const Asked& other) {
-           const kv::NodeInfo* node = map.FindNode(other.server);
-           return IsRunning(other) && node != nullptr &&
-                  directory->Concerns(node->id);
-         });
 }
 
 // The map may have several former servers with this address.
@@ -148,6 +130,15 @@ FirstStart Wait(std::vector<std::string> silent, absl::string_view error,
 }
 
 }  // namespace
+
+bool IsRunning(const Asked& asked) {
+  return asked.reply.ok() && !asked.reply->is_new;
+}
+
+bool IsVouched(const InquiryReply& reply, raft::NodeId id, uint64_t reserved) {
+  const auto known = reply.incarnations.find(id);
+  return known != reply.incarnations.end() && known->second == reserved;
+}
 
 bool IsSpare(const kv::ClusterMap& map, const kv::Address& server) {
   const kv::NodeInfo* node = map.FindNode(server);
@@ -217,7 +208,8 @@ absl::StatusOr<Map> NewestMap(absl::Span<const Asked> asked) {
 absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
                                             const kv::Address& listen,
                                             absl::Span<const Asked> asked,
-                                            MayLack may_lack) {
+                                            MayLack may_lack,
+                                            uint64_t reserved) {
   const kv::NodeInfo* in_file = own.FindNode(listen);
   absl::StatusOr<Map> running = NewestMap(asked);
   if (!running.ok()) return running.status();
@@ -232,8 +224,9 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     if (known == nullptr || known->state == kv::NodeState::kLeft) {
       return Stranger(listen, *start.map);
     }
-    const bool met = absl::c_any_of(asked, [](const Asked& other) {
-      return IsRunning(other) && other.reply->met;
+    const bool met = absl::c_any_of(asked, [&](const Asked& other) {
+      return IsRunning(other) && other.reply->met &&
+             !IsVouched(*other.reply, known->id, reserved);
     });
     // The level rises only while all servers are connected to group 0.
     const bool all_have_run =
@@ -276,12 +269,6 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
   }
   if (start.map == nullptr) {
     start.map = std::make_shared<const kv::ClusterMap>(*smallest);
-  } else if (may_lack != MayLack::kAnybody &&
-             !HasRunningNeighbor(*start.map, in_file->id, asked)) {
-    return Wait(
-        {}, "",
-        {"waiting for a member of group 0 to start, because the running "
-         "servers cannot tell whether this one has lost its data"});
   } else if (IsSpare(*start.map, listen)) {
     // It has no data that could matter. But who has met it would refuse it for
     // ever under the id of its line, and may be among those that are silent.

@@ -14,8 +14,8 @@
 // server: one that is silent may have met it, and would refuse it for ever.
 //
 // In a large cluster only its neighbors have met a server, and they may be lost
-// too. So it joins if the map shows that all servers have run. Until then it
-// needs a reply from a running member of group 0, or from those majorities.
+// too. So it joins if the map shows that all servers have run. Until then, all
+// servers either connect to it or have learned of it from the voucher.
 //
 // Servers whose files have the same lines in another order would draw different
 // ids for the cluster: all take the smallest of those that they would draw.
@@ -27,12 +27,12 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
+#include "server/base/identity_file.h"
 
 namespace kv739::server {
 
@@ -42,14 +42,19 @@ struct InquiryReply {
   bool met = false;
   bool is_new = false;
   bool met_as_another = false;
-  uint64_t nonce = 0;  // see vouching.h
-  std::vector<uint64_t> vouched = {};
+  uint64_t incarnation = 0;  // see vouching.h
+  PeerIncarnations incarnations = {};
 };
 
 struct Asked {
   kv::Address server;
   absl::StatusOr<InquiryReply> reply;
 };
+
+bool IsRunning(const Asked& asked);
+// Whether it knows the server `id` by an incarnation that this server has only
+// reserved. It has then learned of it from the voucher, and has not met it.
+bool IsVouched(const InquiryReply& reply, raft::NodeId id, uint64_t reserved);
 
 // Who of those that do not answer need not be waited for.
 enum class MayLack : uint8_t {
@@ -75,7 +80,8 @@ struct FirstStart {
 absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
                                             const kv::Address& listen,
                                             absl::Span<const Asked> asked,
-                                            MayLack may_lack);
+                                            MayLack may_lack,
+                                            uint64_t reserved = 0);
 
 // Whether the map has the server and no group that concerns it.
 bool IsSpare(const kv::ClusterMap& map, const kv::Address& server);

@@ -41,13 +41,6 @@ void Inquiries::AskSome() {
   const absl::Time expired =
       MonotonicTime() -
       (count - std::min(count, kUsualConcurrency)) * kReplyLifetimePerServer;
-  // A server may be waiting for group 0, which the first line belongs to.
-  if (count > 0 && asked_[0].reply.ok() && asked_[0].reply->is_new &&
-      std::ranges::any_of(asked_, [](const Asked& other) {
-        return other.reply.ok() && !other.reply->is_new;
-      })) {
-    attempts_[0].at = absl::InfinitePast();
-  }
   due_.clear();
   for (size_t n = 0; n < count; ++n) {
     const size_t i = (first_ + n) % count;

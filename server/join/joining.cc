@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/single_server.h"
+#include "raft/planted.h"
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
 #include "server/join/discovery.h"
@@ -371,14 +372,21 @@ class Beginner {
       return map.ok() ? BeginJoining(*map) : map.status();
     }
     std::unique_ptr<Presence> presence;
+    uint64_t reserved = 0;
+    if (in_file_ != nullptr &&
+        file_map_->nodes.size() > kv::kMostServersOfFullMesh) {
+      const auto incarnation = result_.directory->ReserveIncarnation();
+      if (!incarnation.ok())
+        return WithExit(incarnation.status(), kExitDirectory);
+      reserved = *incarnation;
+    }
     if (in_file_ != nullptr && AwaitsVoucher(config_)) {
-      auto opened = questions_.appear(*file_map_);
+      auto opened = questions_.appear(*file_map_, reserved);
       if (!opened.ok()) return opened.status();
       presence = *std::move(opened);
-      if (const Map map =
-              AwaitVoucher(config_, questions_, *file_map_, presence.get())) {
-        result_.all_starting = true;
-        return BeginAsFirst(map);
+      if (const auto reply = AwaitVoucher(config_, questions_, *file_map_,
+                                          reserved, presence.get())) {
+        return BeginAsFirst(reply->map, reply->incarnations);
       }
     }
     const absl::Time began = MonotonicTime();
@@ -403,14 +411,14 @@ class Beginner {
                                    ? MayLack::kNobody
                                : config_.new_cluster ? MayLack::kAnybody
                                                      : MayLack::kSpares;
-      const auto start =
-          DecideFirstStart(*file_map_, config_.listen, asked, may_lack);
+      const auto start = DecideFirstStart(*file_map_, config_.listen, asked,
+                                          may_lack, reserved);
       const bool waits = start.ok() && start->kind == FirstStart::Kind::kWait;
       if (!waits && inquiries->AskSkipped()) continue;
       if (!start.ok()) return WithExit(start.status(), kExitUsage);
       if (!waits) {
-        result_.vouched = Vouch(config_, questions_, asked);
-        result_.all_starting = !result_.vouched.empty();
+        const PeerIncarnations vouched =
+            Vouch(config_, questions_, *file_map_, asked);
         presence.reset();  // its port is needed
         if (config_.new_cluster &&
             absl::c_any_of(
@@ -421,11 +429,11 @@ class Beginner {
               "--new-cluster; omit that flag from now on");
         }
         return start->kind == FirstStart::Kind::kBegin
-                   ? BeginAsFirst(start->map)
+                   ? BeginAsFirst(start->map, vouched)
                    : BeginAgain(start->map);
       }
       if (presence == nullptr) {
-        auto opened = questions_.appear(*file_map_);
+        auto opened = questions_.appear(*file_map_, reserved);
         if (!opened.ok()) return opened.status();
         presence = *std::move(opened);
       }
@@ -451,13 +459,19 @@ class Beginner {
   }
 
   // One of the servers that the cluster begins with.
-  absl::Status BeginAsFirst(const Map& map) {
+  absl::Status BeginAsFirst(const Map& map, const PeerIncarnations& vouched) {
     result_.map = map;
     if (!result_.directory->has_identity()) {
       absl::Status status = MakeIdentity(map->cluster_id, in_file_->id);
       if (!status.ok()) return status;
     } else if (identity().cluster_id != map->cluster_id) {
       return OfAnotherCluster(map->cluster_id);
+    }
+    result_.all_starting = !vouched.empty();
+    if (result_.all_starting &&
+        !KV739_PLANTED(M9_vouched_servers_are_forgotten)) {
+      const absl::Status status = result_.directory->AddPeers(vouched);
+      if (!status.ok()) return WithExit(status, kExitDirectory);
     }
     if (map->cluster_id == id_of_file_) return absl::OkStatus();
     // The file would not tell the next start that this is its cluster.

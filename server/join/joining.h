@@ -54,8 +54,6 @@ class Presence {
   virtual ~Presence() = default;  // closes it
   // What everybody else is told.
   virtual void Explain(const std::string& why) = 0;
-  // Random and not 0; see vouching.h.
-  virtual uint64_t nonce() const = 0;
 };
 
 // Block, up to the timeout. Any thread, several at once.
@@ -68,8 +66,9 @@ struct ServerQuestions {
                                           absl::Duration timeout)>
       join;
   // `file` is what the server's cluster file says; it may have no servers.
+  // `incarnation` is the reserved one (vouching.h), or 0.
   std::function<absl::StatusOr<std::unique_ptr<Presence>>(
-      const kv::ClusterMap& file)>
+      const kv::ClusterMap& file, uint64_t incarnation)>
       appear;
   // Of a host, see server_names.h.
   std::function<std::vector<std::string>(const std::string& host)> addresses_of;
@@ -130,8 +129,7 @@ struct Membership {
   kv::ClusterMap first;
   bool joining = false;
   bool all_starting = false;  // a voucher has found that all servers are new
-  std::vector<uint64_t> vouched;  // see vouching.h
-  kv::NodeInfo self;              // with the ports that it is to use
+  kv::NodeInfo self;          // with the ports that it is to use
 };
 
 inline bool IsCancelled(const MembershipConfig& config) {

@@ -88,9 +88,10 @@ absl::Status Join(const MembershipConfig& config,
   // Nobody else serves this address on this host: the directory would give the
   // places of that one to this.
   // With discovery, a map would present this server as a founder.
-  auto presence = questions.appear(config.discovery
-                                       ? kv::ClusterMap()
-                                       : kv::InitialClusterMap(config.cluster));
+  auto presence =
+      questions.appear(config.discovery ? kv::ClusterMap()
+                                        : kv::InitialClusterMap(config.cluster),
+                       /*incarnation=*/0);
   if (!presence.ok()) return presence.status();
   const JoinQuestion question{membership->map->cluster_id, membership->self};
   const std::string needed = NeededMembers(*membership->map);

@@ -46,9 +46,9 @@ absl::StatusOr<InquiryReply> Inquire(
   if (!answer.ok()) return answer.status();
   auto map = decoder->Decode(std::move(answer->map));
   if (!map.ok()) return map.status();
-  return InquiryReply{*std::move(map), answer->met,
-                      answer->is_new,  answer->met_as_another,
-                      answer->nonce,   std::move(answer->vouched)};
+  return InquiryReply{*std::move(map),     answer->met,
+                      answer->is_new,      answer->met_as_another,
+                      answer->incarnation, std::move(answer->incarnations)};
 }
 
 absl::StatusOr<JoinReply> AskToJoin(const kv::Address& to,
@@ -119,12 +119,13 @@ ServerQuestions OverTheNetwork(
                               absl::Duration timeout) {
     return AskToJoin(to, question, timeout, security.get());
   };
-  questions.appear = [listen_at = std::move(listen_at),
-                      access = credentials.access](const kv::ClusterMap& file)
-      -> absl::StatusOr<std::unique_ptr<Presence>> {
+  questions.appear =
+      [listen_at = std::move(listen_at), access = credentials.access](
+          const kv::ClusterMap& file,
+          uint64_t incarnation) -> absl::StatusOr<std::unique_ptr<Presence>> {
     const absl::StatusOr<std::string> listen = listen_at();
     if (!listen.ok()) return listen.status();
-    return StartWaitingServer(*listen, file, access);
+    return StartWaitingServer(*listen, file, incarnation, access);
   };
   questions.addresses_of = ResolveHost;
   return questions;
@@ -175,11 +176,11 @@ void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
 }
 
 NodeService::Rules AnswerOverTheNetwork(
-    MapHolder* maps, DataDirectory* directory, std::vector<uint64_t> vouched,
+    MapHolder* maps, DataDirectory* directory,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose) {
   NodeService::Rules rules;
-  rules.inquire = [maps, directory, offers = std::make_shared<OfferReceiver>(),
-                   vouched = std::move(vouched)](const InquireCall& call) {
+  rules.inquire = [maps, directory, offers = std::make_shared<OfferReceiver>()](
+                      const InquireCall& call) {
     if (!call.map.empty()) offers->Receive(call, *directory, maps);
     const InquiryReply reply =
         HandleInquiry(*maps, *directory, call.address, call.incarnation);
@@ -189,7 +190,7 @@ NodeService::Rules AnswerOverTheNetwork(
                          reply.is_new,
                          reply.met_as_another,
                          0,
-                         vouched};
+                         reply.incarnations};
   };
   rules.join = [maps, propose = std::move(propose)](
                    const JoinCall& call,

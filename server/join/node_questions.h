@@ -34,7 +34,7 @@ void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
 
 // The side of the one that is asked. All must outlive the service.
 NodeService::Rules AnswerOverTheNetwork(
-    MapHolder* maps, DataDirectory* directory, std::vector<uint64_t> vouched,
+    MapHolder* maps, DataDirectory* directory,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose);
 
 }  // namespace kv739::server

@@ -41,10 +41,6 @@ const kv::Address& VoucherOf(const MembershipConfig& config) {
       ->address;
 }
 
-bool IsRunning(const absl::StatusOr<InquiryReply>& reply) {
-  return reply.ok() && !reply->is_new;
-}
-
 bool AreAllNew(absl::Span<const Asked> asked) {
   return absl::c_all_of(asked, [](const Asked& other) {
     return other.reply.ok() && other.reply->is_new;
@@ -57,9 +53,11 @@ bool AwaitsVoucher(const MembershipConfig& config) {
   return UsesVoucher(config) && VoucherOf(config) != config.listen;
 }
 
-std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
-    const MembershipConfig& config, const ServerQuestions& questions,
-    const kv::ClusterMap& own, Presence* presence) {
+std::optional<InquiryReply> AwaitVoucher(const MembershipConfig& config,
+                                         const ServerQuestions& questions,
+                                         const kv::ClusterMap& own,
+                                         uint64_t reserved,
+                                         Presence* presence) {
   const kv::Address& voucher = VoucherOf(config);
   const std::vector<kv::ServerLine>& lines = config.cluster.servers;
   const std::string reason =
@@ -72,26 +70,30 @@ std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
                                   return line.address == config.listen;
                                 }) -
                 lines.begin();
+  const auto ask = [&](const kv::Address& server) {
+    return Asked{server,
+                 questions.inquire(server, config.listen, kVoucherTimeout)};
+  };
   bool cluster_runs = false;
   for (int pauses = 0, failures = 0; failures < kMostFailures; ++pauses) {
     const absl::Time asked_at = MonotonicTime();
-    const auto reply =
-        questions.inquire(voucher, config.listen, kVoucherTimeout);
+    const Asked asked = ask(voucher);
+    const absl::StatusOr<InquiryReply>& reply = asked.reply;
     absl::Duration pause = lines.size() * kPausePerServer;
     if (reply.ok())
       pause += std::min(pauses * (MonotonicTime() - asked_at), kLongestBackoff);
-    if (IsRunning(reply)) {
-      if (!absl::c_linear_search(reply->vouched, presence->nonce()))
-        return nullptr;
+    if (IsRunning(asked)) {
+      if (!IsVouched(*reply, own.FindNode(config.listen)->id, reserved))
+        return std::nullopt;
       // The rules for a server that the map has dropped or replaced still hold.
-      const auto start = DecideFirstStart(
-          own, config.listen, {{voucher, reply}}, MayLack::kAnybody);
+      const auto start = DecideFirstStart(own, config.listen, {asked},
+                                          MayLack::kAnybody, reserved);
       const bool begins = start.ok() && start->kind == FirstStart::Kind::kBegin;
-      return begins ? start->map : nullptr;
+      return begins ? std::optional(*reply) : std::nullopt;
     }
     if (cluster_runs ||
         (reply.ok() && !DescribeDifference(own, *reply->map, "").empty())) {
-      return nullptr;
+      return std::nullopt;
     }
     if (!reply.ok() && failures++ == kFailuresBeforeWarning) {
       LogWarn(EventType::kServer, "not started yet: waiting for ",
@@ -101,18 +103,17 @@ std::shared_ptr<const kv::ClusterMap> AwaitVoucher(
     }
     // A server with a new disk must not wait for a voucher that is down or
     // stuck.
-    cluster_runs =
-        (pauses % kPausesPerProbe == 0 || !reply.ok()) &&
-        IsRunning(questions.inquire(lines[++next % lines.size()].address,
-                                    config.listen, kVoucherTimeout));
+    cluster_runs = (pauses % kPausesPerProbe == 0 || !reply.ok()) &&
+                   IsRunning(ask(lines[++next % lines.size()].address));
     if (!cluster_runs && !PauseStart(config, reason, pause)) break;
   }
-  return nullptr;
+  return std::nullopt;
 }
 
-std::vector<uint64_t> Vouch(const MembershipConfig& config,
-                            const ServerQuestions& questions,
-                            absl::Span<const Asked> asked) {
+PeerIncarnations Vouch(const MembershipConfig& config,
+                       const ServerQuestions& questions,
+                       const kv::ClusterMap& own,
+                       absl::Span<const Asked> asked) {
   if (!UsesVoucher(config) || AwaitsVoucher(config) || !AreAllNew(asked))
     return {};
   Inquiries again(config, questions);
@@ -124,11 +125,15 @@ std::vector<uint64_t> Vouch(const MembershipConfig& config,
   }
   if (!AreAllNew(again.asked()) && !KV739_PLANTED(M9_vouched_after_one_round))
     return {};
-  std::vector<uint64_t> nonces;
-  for (const Asked& other : asked) {
-    if (other.reply->nonce != 0) nonces.push_back(other.reply->nonce);
+  PeerIncarnations vouched;
+  for (size_t i = 0; i < asked.size(); ++i) {
+    const uint64_t reserved = asked[i].reply->incarnation;
+    // Otherwise its directory was replaced between the rounds.
+    if (reserved != 0 && again.asked()[i].reply.ok() &&
+        again.asked()[i].reply->incarnation == reserved)
+      vouched[own.FindNode(asked[i].server)->id] = reserved;
   }
-  return nonces;
+  return vouched;
 }
 
 }  // namespace kv739::server

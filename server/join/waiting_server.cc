@@ -7,7 +7,6 @@
 #include <mutex>
 #include <utility>
 
-#include "absl/random/random.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "kv/directory/directory.h"
@@ -47,9 +46,10 @@ class Reason {
 
 class InquiryService : public wire::Raft::CallbackService {
  public:
-  InquiryService(const kv::ClusterMap& file,
+  InquiryService(const kv::ClusterMap& file, uint64_t incarnation,
                  std::shared_ptr<const Access> access)
-      : cluster_id_(file.cluster_id),
+      : incarnation_(incarnation),
+        cluster_id_(file.cluster_id),
         map_(file.nodes.empty() ? "" : kv::EncodeClusterMap(file)),
         access_(std::move(access)) {}
 
@@ -64,17 +64,15 @@ class InquiryService : public wire::Raft::CallbackService {
       response->set_cluster_id(cluster_id_);
       response->set_map(map_);
       response->set_is_new(true);
-      response->set_nonce(nonce_);
+      response->set_incarnation(incarnation_);
     }
     grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
     reactor->Finish(may.ok() ? grpc::Status::OK : ToGrpcStatus(may));
     return reactor;
   }
 
-  uint64_t nonce() const { return nonce_; }
-
  private:
-  const uint64_t nonce_ = absl::Uniform<uint64_t>(absl::BitGen()) | 1;
+  const uint64_t incarnation_;
   const uint64_t cluster_id_;
   const std::string map_;
   const std::shared_ptr<const Access> access_;
@@ -101,10 +99,10 @@ class Refusals : public grpc::CallbackGenericService {
 
 class WaitingServer : public Presence {
  public:
-  WaitingServer(const kv::ClusterMap& file,
+  WaitingServer(const kv::ClusterMap& file, uint64_t incarnation,
                 std::shared_ptr<const Access> access)
       : access_(std::move(access)),
-        inquiries_(file, access_),
+        inquiries_(file, incarnation, access_),
         refusals_(&reason_) {}
 
   ~WaitingServer() override {
@@ -146,7 +144,6 @@ class WaitingServer : public Presence {
   }
 
   void Explain(const std::string& why) override { reason_.Set(why); }
-  uint64_t nonce() const override { return inquiries_.nonce(); }
 
  private:
   const std::shared_ptr<const Access> access_;
@@ -162,9 +159,10 @@ class WaitingServer : public Presence {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Presence>> StartWaitingServer(
-    const std::string& listen, const kv::ClusterMap& file,
+    const std::string& listen, const kv::ClusterMap& file, uint64_t incarnation,
     std::shared_ptr<const Access> access) {
-  auto server = std::make_unique<WaitingServer>(file, std::move(access));
+  auto server =
+      std::make_unique<WaitingServer>(file, incarnation, std::move(access));
   if (absl::Status status = server->Start(listen); !status.ok()) return status;
   return server;
 }

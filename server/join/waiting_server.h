@@ -7,6 +7,7 @@
 #ifndef KV739_SERVER_WAITING_SERVER_H_
 #define KV739_SERVER_WAITING_SERVER_H_
 
+#include <cstdint>
 #include <memory>
 #include <string>
 
@@ -19,7 +20,7 @@ namespace kv739::server {
 
 // If `file` has no servers, inquiries get NOT_FOUND. Errors as of ListenOn().
 absl::StatusOr<std::unique_ptr<Presence>> StartWaitingServer(
-    const std::string& listen, const kv::ClusterMap& file,
+    const std::string& listen, const kv::ClusterMap& file, uint64_t incarnation,
     std::shared_ptr<const Access> access);
 
 }  // namespace kv739::server

@@ -63,13 +63,16 @@ absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
   absl::Status status = AskNode(address, timeout, security,
                                 &wire::Raft::Stub::Inquire, request, &response);
   if (!status.ok()) return status;
-  return InquireAnswer{response.cluster_id(),
+  InquireAnswer answer{response.cluster_id(),
                        std::move(*response.mutable_map()),
                        response.met(),
                        response.is_new(),
                        response.met_as_another(),
-                       response.nonce(),
-                       {response.vouched().begin(), response.vouched().end()}};
+                       response.incarnation()};
+  for (const auto& [node, incarnation] : response.incarnations()) {
+    answer.incarnations[raft::NodeId(node)] = incarnation;
+  }
+  return answer;
 }
 
 absl::StatusOr<JoinAnswer> JoinAt(const std::string& address,

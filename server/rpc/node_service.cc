@@ -80,8 +80,9 @@ void NodeService::Inquire(InquirePool::Call* call) {
   call->response().set_met(answer.met);
   call->response().set_is_new(answer.is_new);
   call->response().set_met_as_another(answer.met_as_another);
-  call->response().mutable_vouched()->Add(answer.vouched.begin(),
-                                          answer.vouched.end());
+  for (const auto& [node, incarnation] : answer.incarnations) {
+    (*call->response().mutable_incarnations())[node.value()] = incarnation;
+  }
   call->Finish(grpc::Status::OK);
 }
 

@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <functional>
 #include <string>
-#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
@@ -35,8 +34,8 @@ struct InquireAnswer {
   bool met = false;
   bool is_new = false;
   bool met_as_another = false;
-  uint64_t nonce = 0;
-  std::vector<uint64_t> vouched = {};
+  uint64_t incarnation = 0;
+  PeerIncarnations incarnations = {};
 };
 struct JoinCall {
   uint64_t cluster_id = 0;

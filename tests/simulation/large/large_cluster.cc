@@ -83,7 +83,8 @@ void LargeCluster::Inquire(Server* server) {
   const Map map = voucher->maps()->Get();
   const uint64_t bytes = kv::EncodeClusterMap(*map).size();
   server->Count(kInquiryBytes);
-  voucher->Count(kInquiryBytes + bytes + servers_.size() * sizeof(uint64_t),
+  constexpr uint64_t kIncarnationBytes = 20;
+  voucher->Count(kInquiryBytes + bytes + servers_.size() * kIncarnationBytes,
                  bytes);
   const absl::StatusOr<server::FirstStart> start = server::DecideFirstStart(
       *first_, server->info().address,

@@ -115,20 +115,6 @@ TEST_F(LargeFirstStartTest, ARaisedFeatureLevelShowsThatItHasRun) {
   EXPECT_EQ(KindOf("rrrrrnnnnrrrrrrrrrr"), Kind::kJoin);
 }
 
-TEST_F(LargeFirstStartTest, OnlyNeighborsCanConfirmThatItIsNew) {
-  EXPECT_EQ(KindOf("nnnnnnnnnrrrrrrrrrr"), Kind::kWait);
-  EXPECT_THAT(Decide("nnnnnnnnnrrrrrrrrrr")->reason, HasSubstr("group 0"));
-  EXPECT_EQ(KindOf("nnnnnnnnnnnnnnnnnnn"), Kind::kBegin);
-  EXPECT_EQ(KindOf("nnnnrnnnnrrrrrrrrrr"), Kind::kBegin);
-  EXPECT_EQ(KindOf("-----rrrnrrrrrrrrrr"), Kind::kBegin);
-  EXPECT_EQ(KindOf("-----nnnnrrrrrrrrrr", MayLack::kAnybody), Kind::kBegin);
-  // All servers are neighbors of a member of group 0.
-  ours_ = theirs_ =
-      "h:1\nh:2\nh:3\nh:4\nh:5\nh:6\n" + ours_.substr(ours_.find("h:7"));
-  cluster_ = Map(ours_);
-  EXPECT_EQ(KindOf("nnnnnnnnnrrrrrrrrrr"), Kind::kBegin);
-}
-
 TEST_F(FirstStartTest, SparesThatAreLateHoldNobodyUp) {
   ours_ = theirs_ = absl::StrCat(kFive, "h:6\nh:7\n");
   cluster_ = Map(ours_);

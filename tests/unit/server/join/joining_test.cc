@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <filesystem>
 #include <mutex>
 #include <set>
 #include <string>
@@ -48,7 +49,9 @@ class JoiningTest : public testing::Test {
     questions_.join = [this](const kv::Address& to,
                              const JoinQuestion& question,
                              absl::Duration) { return AnswerTo(to, question); };
-    questions_.appear = [this](const kv::ClusterMap& file) {
+    questions_.appear = [this](const kv::ClusterMap& file,
+                               uint64_t incarnation) {
+      reserved_ = incarnation;
       EXPECT_EQ(file, kv::InitialClusterMap(config_.cluster));
       return std::make_unique<FakePresence>(this);
     };
@@ -66,7 +69,6 @@ class JoiningTest : public testing::Test {
     void Explain(const std::string& why) override {
       test_->explanations_.push_back(why);
     }
-    uint64_t nonce() const override { return 7; }
 
    private:
     JoiningTest* const test_;
@@ -152,6 +154,7 @@ class JoiningTest : public testing::Test {
   std::vector<std::string> joins_;
   absl::Status refusal_;
   int presences_ = 0;
+  uint64_t reserved_ = 0;
   std::vector<std::string> explanations_;
 };
 
@@ -202,6 +205,8 @@ class HundredServersTest : public JoiningTest {
     };
   }
 
+  raft::NodeId Self() const { return cluster_.FindNode(config_.listen)->id; }
+
   std::atomic<size_t> calls_ = 0;
   int last_ = 100;
   absl::Duration needs_;
@@ -249,13 +254,13 @@ TEST_F(HundredServersTest, TheFirstServerVouchesIfAllAreNewTwice) {
                            absl::Duration) -> absl::StatusOr<InquiryReply> {
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
                         .is_new = ++calls_ <= new_until,
-                        .nonce = to.port};
+                        .incarnation = to.port};
   };
-  EXPECT_EQ(Begin()->vouched.size(), 99u);
+  EXPECT_EQ(Begin()->directory->Incarnations().size(), 100u);
   EXPECT_EQ(calls_.exchange(0), 2 * 99u);
   config_.data_dir = temp_.Sub("again");
   --new_until;
-  EXPECT_TRUE(Begin()->vouched.empty());
+  EXPECT_FALSE(Begin()->all_starting);
 }
 
 TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
@@ -265,9 +270,10 @@ TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
                              absl::Duration) -> absl::StatusOr<InquiryReply> {
       ++calls_;
       if (to.port == 1 && vouched == 0) return absl::UnavailableError("down");
-      return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
-                          .met = to.port == 49,
-                          .vouched = {vouched}};
+      return InquiryReply{
+          .map = std::make_shared<kv::ClusterMap>(cluster_),
+          .met = to.port == 49,
+          .incarnations = {{Self(), vouched == 7 ? reserved_ : vouched}}};
     };
     config_.data_dir = temp_.Sub(absl::StrCat(vouched));
     const auto membership = Begin();
@@ -286,7 +292,7 @@ TEST_F(HundredServersTest, TheVoucherNeedNotBeInGroupZero) {
                            absl::Duration) {
     ++calls_;
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
-                        .vouched = {7}};
+                        .incarnations = {{Self(), reserved_}}};
   };
   EXPECT_FALSE(Begin()->joining);
   EXPECT_EQ(calls_, 1u);
@@ -302,7 +308,7 @@ TEST_F(HundredServersTest, ASlowVoucherDoesNotMakeEveryServerAskAll) {
     if (to.port != 1) ++calls_;
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
                         .is_new = to.port != 1 || ++voucher_calls <= 21,
-                        .vouched = {7}};
+                        .incarnations = {{Self(), reserved_}}};
   };
   EXPECT_FALSE(Begin()->joining);
   EXPECT_LE(calls_, 5u);
@@ -316,22 +322,77 @@ TEST_F(HundredServersTest, ASlowServerDoesNotPreventVouching) {
       return absl::DeadlineExceededError("slow");
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
                         .is_new = true,
-                        .nonce = to.port};
+                        .incarnation = to.port};
   };
-  EXPECT_EQ(Begin()->vouched.size(), 99u);
+  EXPECT_EQ(Begin()->directory->Incarnations().size(), 100u);
 }
 
-TEST_F(HundredServersTest, GroupZeroIsAskedInEveryRoundOnceOthersRun) {
-  config_.listen = At("h:50");
+TEST_F(HundredServersTest, ADirectoryReplacedBetweenTheRoundsIsNotVouchedFor) {
   questions_.inquire = [&](const kv::Address& to, const kv::Address&,
                            absl::Duration) {
-    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
-                        .is_new = ++calls_ <= 99 && to.port != 100};
+    return InquiryReply{
+        .map = std::make_shared<kv::ClusterMap>(cluster_),
+        .is_new = true,
+        .incarnation = ++calls_ > 99 && to.port == 50 ? 2u : 1u};
   };
-  Inquiries inquiries(config_, questions_);
-  for (int round = 0; round < 3; ++round) inquiries.AskSome();
-  EXPECT_FALSE(inquiries.asked().front().reply->is_new);
-  EXPECT_EQ(calls_, 100u);
+  const PeerIncarnations known = Begin()->directory->Incarnations();
+  EXPECT_EQ(known.size(), 99u);
+  EXPECT_FALSE(known.contains(cluster_.FindNode(At("h:50"))->id));
+}
+
+// h:100 has never connected to h:50, and is the only server that still has
+// data.
+TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
+  const auto map = std::make_shared<const kv::ClusterMap>(cluster_);
+  const uint64_t interrupted =
+      *(*DataDirectory::Open(temp_.Sub("interrupted")))->ReserveIncarnation();
+  config_.listen = At("h:100");
+  questions_.inquire = [&](const kv::Address&, const kv::Address&,
+                           absl::Duration) {
+    return InquiryReply{
+        .map = map,
+        .met = true,
+        .incarnations = {{Self(), reserved_},
+                         {map->FindNode(At("h:50"))->id, interrupted}}};
+  };
+  ASSERT_TRUE(Start().all_starting);
+  const auto survivor = Begin();
+  ASSERT_TRUE(survivor.ok()) << survivor.status();
+  const MapHolder maps(map);
+
+  config_.listen = At("h:50");
+  config_.new_cluster = true;
+  questions_.inquire = [&](const kv::Address& to, const kv::Address& own,
+                           absl::Duration) {
+    return to.port == 100
+               ? HandleInquiry(maps, *survivor->directory, own.ToString(), 0)
+               : InquiryReply{.map = map, .is_new = true};
+  };
+  config_.data_dir = temp_.Sub("replaced");
+  EXPECT_TRUE(Begin()->joining);
+
+  // A server that was only stopped while it waited keeps its place.
+  config_.data_dir = temp_.Sub("interrupted");
+  const auto resumed = Begin();
+  ASSERT_TRUE(resumed.ok()) << resumed.status();
+  EXPECT_FALSE(resumed->joining);
+  EXPECT_EQ(resumed->directory->identity().incarnation, interrupted);
+}
+
+TEST_F(JoiningTest, AReservedIncarnationIsUsedOnlyOnce) {
+  const auto open = [&] { return *DataDirectory::Open(config_.data_dir); };
+  const uint64_t reserved = *open()->ReserveIncarnation();
+  {
+    const auto directory = open();
+    EXPECT_EQ(*directory->ReserveIncarnation(), reserved);
+    ASSERT_TRUE(directory->MakeIdentity(1, raft::NodeId(2), "h:1").ok());
+  }
+  ASSERT_TRUE(std::filesystem::remove(config_.data_dir + "/identity"));
+  EXPECT_NE(*open()->ReserveIncarnation(), reserved);
+  // Files that a crash has cut short do not prevent a start.
+  WriteText(config_.data_dir + "/identity.unfinished", "kv739 data");
+  WriteText(config_.data_dir + "/identity.unfinished.unfinished", "");
+  EXPECT_TRUE(open()->ReserveIncarnation().ok());
 }
 
 TEST_F(JoiningTest, AnOperatorMaySayThatTheMissingAreGone) {
