@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -39,6 +38,7 @@ constexpr char kInitialized[] = "initialized";
 constexpr char kWal[] = "wal";
 constexpr char kDb[] = "db";
 constexpr char kPeers[] = "peers";
+constexpr char kVouched[] = "vouched";
 constexpr char kMap[] = "cluster_map";
 constexpr char kDamaged[] = "damaged";
 constexpr char kLostLog[] = "lost_log";
@@ -207,6 +207,7 @@ class PosixDataDirectory : public DataDirectory {
                                                        : MakeDirectories(dir);
       if (!s.ok()) return s;
     }
+    OpenVouched();
     return OpenPeers();
   }
 
@@ -251,10 +252,12 @@ class PosixDataDirectory : public DataDirectory {
   }
 
   absl::Status CheckPeer(raft::NodeId peer, uint64_t incarnation) override;
-  absl::Status AddPeers(const PeerIncarnations& peers) override {
-    return Extend(peers, 0);
+  absl::Status SaveVouched(const PeerIncarnations& vouched) override {
+    vouched_ = vouched;
+    return WriteFileDurably(File(kVouched), FormatPeers(vouched));
   }
-  absl::Status KeepLevel(uint32_t level) override { return Extend({}, level); }
+  PeerIncarnations Vouched() const override { return vouched_; }
+  absl::Status KeepLevel(uint32_t level) override;
   bool HasMet(raft::NodeId peer) const override {
     const absl::MutexLock lock(&mutex_);
     return peers_.contains(peer);
@@ -282,7 +285,6 @@ class PosixDataDirectory : public DataDirectory {
                             "The log of this server is here.\n");
   }
 
-  absl::Status Extend(const PeerIncarnations& added, uint32_t level);
   absl::Status OpenLostLogs();
   absl::Status CheckMovable() const;
   absl::Status Move();
@@ -315,6 +317,21 @@ class PosixDataDirectory : public DataDirectory {
     if (!found.ok()) return found.status();
     identity_ = *found;
     return OpenContent();
+  }
+
+  // A corrupt file is no reason to stop: at feature level 0, a restarted server
+  // connects to all others.
+  void OpenVouched() {
+    const auto text = ReadWholeFile(File(kVouched), kMaxPeersBytes);
+    if (absl::IsNotFound(text.status())) return;
+    const auto vouched =
+        text.ok() ? ParsePeers(*text, File(kVouched)) : text.status();
+    if (vouched.ok()) {
+      vouched_ = *vouched;
+    } else {
+      LogWarn(EventType::kStorage, vouched.status().message(),
+              "; continuing without it");
+    }
   }
 
   absl::Status OpenPeers() {
@@ -352,6 +369,7 @@ class PosixDataDirectory : public DataDirectory {
   DirectoryLock lock_;
   Identity identity_;
   uint64_t reserved_ = 0;
+  PeerIncarnations vouched_;
   bool has_identity_ = false;
   bool initialized_ = false;
   LostLogs lost_logs_;
@@ -534,31 +552,21 @@ absl::Status PosixDataDirectory::CheckPeer(raft::NodeId peer,
   return written;
 }
 
-// Adds peers to the file, and raises its level.
-absl::Status PosixDataDirectory::Extend(const PeerIncarnations& added,
-                                        uint32_t level) {
+absl::Status PosixDataDirectory::KeepLevel(uint32_t level) {
   PeerIncarnations peers;
   {
     absl::MutexLock lock(&mutex_);
     mutex_.Await(absl::Condition(
         +[](bool* writing) { return !*writing; }, &writing_));
-    if (added.empty() && level <= level_) return absl::OkStatus();
+    if (level <= level_) return absl::OkStatus();
     writing_ = true;
     peers = peers_;
-    level = std::max(level, level_);
-  }
-  for (const auto& [peer, incarnation] : added) {
-    if (peer && peer != identity_.node && incarnation != 0)
-      peers.emplace(peer, incarnation);
   }
   const absl::Status written =
       WriteFileDurably(File(kPeers), FormatPeers(peers, level));
   absl::MutexLock lock(&mutex_);
   writing_ = false;
-  if (written.ok()) {
-    level_ = level;
-    peers_ = std::move(peers);
-  }
+  if (written.ok()) level_ = level;
   return written;
 }
 

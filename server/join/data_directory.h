@@ -73,14 +73,15 @@ class DataDirectory {
   // contact. FAILED_PRECONDITION when it is known under another one. Any
   // thread.
   virtual absl::Status CheckPeer(raft::NodeId peer, uint64_t incarnation) = 0;
-  // Records many with one write; known peers keep their incarnations.
-  virtual absl::Status AddPeers(const PeerIncarnations& /*peers*/) {
-    return absl::UnimplementedError("this directory cannot add peers");
-  }
-  // A peer with this id has been here, or was added. Any thread.
+  // A peer with this id has been here. Any thread.
   virtual bool HasMet(raft::NodeId peer) const = 0;
   // Of those peers and of this server. Any thread.
   virtual PeerIncarnations Incarnations() const = 0;
+  // See vouching.h. Saved before the server starts, then read by any thread.
+  virtual absl::Status SaveVouched(const PeerIncarnations& /*vouched*/) {
+    return absl::UnimplementedError("this directory cannot save them");
+  }
+  virtual PeerIncarnations Vouched() const { return {}; }
 
   // ---- a damaged store ----
 

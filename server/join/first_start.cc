@@ -83,6 +83,13 @@ bool IsSparse(const kv::ClusterMap& map) {
          !KV739_PLANTED(M9_distant_servers_are_believed);
 }
 
+bool KnowsEarlierDisk(const InquiryReply& reply, raft::NodeId id,
+                      uint64_t reserved) {
+  const auto vouched = reply.vouched.find(id);
+  return reply.met ||
+         (vouched != reply.vouched.end() && vouched->second != reserved);
+}
+
 // The map may have several former servers with this address.
 bool WasDeclaredLost(const kv::ClusterMap& map, const kv::Address& address) {
   return absl::c_any_of(map.nodes, [&](const kv::NodeInfo& node) {
@@ -133,11 +140,6 @@ FirstStart Wait(std::vector<std::string> silent, absl::string_view error,
 
 bool IsRunning(const Asked& asked) {
   return asked.reply.ok() && !asked.reply->is_new;
-}
-
-bool IsVouched(const InquiryReply& reply, raft::NodeId id, uint64_t reserved) {
-  const auto known = reply.incarnations.find(id);
-  return known != reply.incarnations.end() && known->second == reserved;
 }
 
 bool IsSpare(const kv::ClusterMap& map, const kv::Address& server) {
@@ -225,8 +227,8 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
       return Stranger(listen, *start.map);
     }
     const bool met = absl::c_any_of(asked, [&](const Asked& other) {
-      return IsRunning(other) && other.reply->met &&
-             !IsVouched(*other.reply, known->id, reserved);
+      return IsRunning(other) &&
+             KnowsEarlierDisk(*other.reply, known->id, reserved);
     });
     // The level rises only while all servers are connected to group 0.
     const bool all_have_run =

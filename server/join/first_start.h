@@ -43,7 +43,7 @@ struct InquiryReply {
   bool is_new = false;
   bool met_as_another = false;
   uint64_t incarnation = 0;  // see vouching.h
-  PeerIncarnations incarnations = {};
+  PeerIncarnations vouched = {};
 };
 
 struct Asked {
@@ -52,9 +52,6 @@ struct Asked {
 };
 
 bool IsRunning(const Asked& asked);
-// Whether it knows the server `id` by an incarnation that this server has only
-// reserved. It has then learned of it from the voucher, and has not met it.
-bool IsVouched(const InquiryReply& reply, raft::NodeId id, uint64_t reserved);
 
 // Who of those that do not answer need not be waited for.
 enum class MayLack : uint8_t {
@@ -76,7 +73,7 @@ struct FirstStart {
 
 // `own` is what the cluster file of the server at `listen` says; `asked` are
 // all others of that file. INVALID_ARGUMENT says why it is no server of
-// the cluster.
+// the cluster. `reserved` is its incarnation (vouching.h), or 0.
 absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
                                             const kv::Address& listen,
                                             absl::Span<const Asked> asked,

@@ -386,7 +386,7 @@ class Beginner {
       presence = *std::move(opened);
       if (const auto reply = AwaitVoucher(config_, questions_, *file_map_,
                                           reserved, presence.get())) {
-        return BeginAsFirst(reply->map, reply->incarnations);
+        return BeginAsFirst(reply->map, reply->vouched);
       }
     }
     const absl::Time began = MonotonicTime();
@@ -418,7 +418,7 @@ class Beginner {
       if (!start.ok()) return WithExit(start.status(), kExitUsage);
       if (!waits) {
         const PeerIncarnations vouched =
-            Vouch(config_, questions_, *file_map_, asked);
+            Vouch(config_, questions_, *file_map_, reserved, asked);
         presence.reset();  // its port is needed
         if (config_.new_cluster &&
             absl::c_any_of(
@@ -470,7 +470,7 @@ class Beginner {
     result_.all_starting = !vouched.empty();
     if (result_.all_starting &&
         !KV739_PLANTED(M9_vouched_servers_are_forgotten)) {
-      const absl::Status status = result_.directory->AddPeers(vouched);
+      const absl::Status status = result_.directory->SaveVouched(vouched);
       if (!status.ok()) return WithExit(status, kExitDirectory);
     }
     if (map->cluster_id == id_of_file_) return absl::OkStatus();

@@ -19,7 +19,7 @@ InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
   // Only of one that it knows: others would be remembered by this.
   answer.met_as_another = answer.met && incarnation != 0 &&
                           !own.CheckPeer(node->id, incarnation).ok();
-  if (answer.map->feature_level == 0) answer.incarnations = own.Incarnations();
+  if (answer.map->feature_level == 0) answer.vouched = own.Vouched();
   return answer;
 }
 

@@ -48,7 +48,7 @@ absl::StatusOr<InquiryReply> Inquire(
   if (!map.ok()) return map.status();
   return InquiryReply{*std::move(map),     answer->met,
                       answer->is_new,      answer->met_as_another,
-                      answer->incarnation, std::move(answer->incarnations)};
+                      answer->incarnation, std::move(answer->vouched)};
 }
 
 absl::StatusOr<JoinReply> AskToJoin(const kv::Address& to,
@@ -190,7 +190,7 @@ NodeService::Rules AnswerOverTheNetwork(
                          reply.is_new,
                          reply.met_as_another,
                          0,
-                         reply.incarnations};
+                         reply.vouched};
   };
   rules.join = [maps, propose = std::move(propose)](
                    const JoinCall& call,

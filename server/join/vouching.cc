@@ -83,9 +83,9 @@ std::optional<InquiryReply> AwaitVoucher(const MembershipConfig& config,
     if (reply.ok())
       pause += std::min(pauses * (MonotonicTime() - asked_at), kLongestBackoff);
     if (IsRunning(asked)) {
-      if (!IsVouched(*reply, own.FindNode(config.listen)->id, reserved))
+      if (!reply->vouched.contains(own.FindNode(config.listen)->id))
         return std::nullopt;
-      // The rules for a server that the map has dropped or replaced still hold.
+      // Its directory may have been replaced, or the map may have dropped it.
       const auto start = DecideFirstStart(own, config.listen, {asked},
                                           MayLack::kAnybody, reserved);
       const bool begins = start.ok() && start->kind == FirstStart::Kind::kBegin;
@@ -112,7 +112,7 @@ std::optional<InquiryReply> AwaitVoucher(const MembershipConfig& config,
 
 PeerIncarnations Vouch(const MembershipConfig& config,
                        const ServerQuestions& questions,
-                       const kv::ClusterMap& own,
+                       const kv::ClusterMap& own, uint64_t reserved,
                        absl::Span<const Asked> asked) {
   if (!UsesVoucher(config) || AwaitsVoucher(config) || !AreAllNew(asked))
     return {};
@@ -125,13 +125,13 @@ PeerIncarnations Vouch(const MembershipConfig& config,
   }
   if (!AreAllNew(again.asked()) && !KV739_PLANTED(M9_vouched_after_one_round))
     return {};
-  PeerIncarnations vouched;
+  PeerIncarnations vouched = {{own.FindNode(config.listen)->id, reserved}};
   for (size_t i = 0; i < asked.size(); ++i) {
-    const uint64_t reserved = asked[i].reply->incarnation;
-    // Otherwise its directory was replaced between the rounds.
-    if (reserved != 0 && again.asked()[i].reply.ok() &&
-        again.asked()[i].reply->incarnation == reserved)
-      vouched[own.FindNode(asked[i].server)->id] = reserved;
+    const uint64_t first = asked[i].reply->incarnation;
+    const auto& second = again.asked()[i].reply;
+    // They differ if its directory was replaced between the rounds.
+    if (first != 0 && second.ok() && second->incarnation == first)
+      vouched[own.FindNode(asked[i].server)->id] = first;
   }
   return vouched;
 }

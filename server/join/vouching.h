@@ -37,7 +37,7 @@ std::optional<InquiryReply> AwaitVoucher(const MembershipConfig& config,
 // vouches for, if any.
 PeerIncarnations Vouch(const MembershipConfig& config,
                        const ServerQuestions& questions,
-                       const kv::ClusterMap& own,
+                       const kv::ClusterMap& own, uint64_t reserved,
                        absl::Span<const Asked> asked);
 
 }  // namespace kv739::server

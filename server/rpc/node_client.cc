@@ -69,8 +69,8 @@ absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
                        response.is_new(),
                        response.met_as_another(),
                        response.incarnation()};
-  for (const auto& [node, incarnation] : response.incarnations()) {
-    answer.incarnations[raft::NodeId(node)] = incarnation;
+  for (const auto& [node, incarnation] : response.vouched()) {
+    answer.vouched[raft::NodeId(node)] = incarnation;
   }
   return answer;
 }

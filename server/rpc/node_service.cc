@@ -80,8 +80,8 @@ void NodeService::Inquire(InquirePool::Call* call) {
   call->response().set_met(answer.met);
   call->response().set_is_new(answer.is_new);
   call->response().set_met_as_another(answer.met_as_another);
-  for (const auto& [node, incarnation] : answer.incarnations) {
-    (*call->response().mutable_incarnations())[node.value()] = incarnation;
+  for (const auto& [node, incarnation] : answer.vouched) {
+    (*call->response().mutable_vouched())[node.value()] = incarnation;
   }
   call->Finish(grpc::Status::OK);
 }

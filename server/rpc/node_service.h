@@ -35,7 +35,7 @@ struct InquireAnswer {
   bool is_new = false;
   bool met_as_another = false;
   uint64_t incarnation = 0;
-  PeerIncarnations incarnations = {};
+  PeerIncarnations vouched = {};
 };
 struct JoinCall {
   uint64_t cluster_id = 0;

@@ -256,7 +256,7 @@ TEST_F(HundredServersTest, TheFirstServerVouchesIfAllAreNewTwice) {
                         .is_new = ++calls_ <= new_until,
                         .incarnation = to.port};
   };
-  EXPECT_EQ(Begin()->directory->Incarnations().size(), 100u);
+  EXPECT_EQ(Begin()->directory->Vouched().size(), 100u);
   EXPECT_EQ(calls_.exchange(0), 2 * 99u);
   config_.data_dir = temp_.Sub("again");
   --new_until;
@@ -273,7 +273,7 @@ TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
       return InquiryReply{
           .map = std::make_shared<kv::ClusterMap>(cluster_),
           .met = to.port == 49,
-          .incarnations = {{Self(), vouched == 7 ? reserved_ : vouched}}};
+          .vouched = {{Self(), vouched == 7 ? reserved_ : vouched}}};
     };
     config_.data_dir = temp_.Sub(absl::StrCat(vouched));
     const auto membership = Begin();
@@ -292,7 +292,7 @@ TEST_F(HundredServersTest, TheVoucherNeedNotBeInGroupZero) {
                            absl::Duration) {
     ++calls_;
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
-                        .incarnations = {{Self(), reserved_}}};
+                        .vouched = {{Self(), reserved_}}};
   };
   EXPECT_FALSE(Begin()->joining);
   EXPECT_EQ(calls_, 1u);
@@ -308,7 +308,7 @@ TEST_F(HundredServersTest, ASlowVoucherDoesNotMakeEveryServerAskAll) {
     if (to.port != 1) ++calls_;
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
                         .is_new = to.port != 1 || ++voucher_calls <= 21,
-                        .incarnations = {{Self(), reserved_}}};
+                        .vouched = {{Self(), reserved_}}};
   };
   EXPECT_FALSE(Begin()->joining);
   EXPECT_LE(calls_, 5u);
@@ -324,7 +324,7 @@ TEST_F(HundredServersTest, ASlowServerDoesNotPreventVouching) {
                         .is_new = true,
                         .incarnation = to.port};
   };
-  EXPECT_EQ(Begin()->directory->Incarnations().size(), 100u);
+  EXPECT_EQ(Begin()->directory->Vouched().size(), 100u);
 }
 
 TEST_F(HundredServersTest, ADirectoryReplacedBetweenTheRoundsIsNotVouchedFor) {
@@ -335,7 +335,7 @@ TEST_F(HundredServersTest, ADirectoryReplacedBetweenTheRoundsIsNotVouchedFor) {
         .is_new = true,
         .incarnation = ++calls_ > 99 && to.port == 50 ? 2u : 1u};
   };
-  const PeerIncarnations known = Begin()->directory->Incarnations();
+  const PeerIncarnations known = Begin()->directory->Vouched();
   EXPECT_EQ(known.size(), 99u);
   EXPECT_FALSE(known.contains(cluster_.FindNode(At("h:50"))->id));
 }
@@ -351,9 +351,8 @@ TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
                            absl::Duration) {
     return InquiryReply{
         .map = map,
-        .met = true,
-        .incarnations = {{Self(), reserved_},
-                         {map->FindNode(At("h:50"))->id, interrupted}}};
+        .vouched = {{Self(), reserved_},
+                    {map->FindNode(At("h:50"))->id, interrupted}}};
   };
   ASSERT_TRUE(Start().all_starting);
   const auto survivor = Begin();
@@ -371,12 +370,18 @@ TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
   config_.data_dir = temp_.Sub("replaced");
   EXPECT_TRUE(Begin()->joining);
 
+  std::filesystem::copy(temp_.Sub("interrupted"), temp_.Sub("copy"));
   // A server that was only stopped while it waited keeps its place.
   config_.data_dir = temp_.Sub("interrupted");
   const auto resumed = Begin();
   ASSERT_TRUE(resumed.ok()) << resumed.status();
   EXPECT_FALSE(resumed->joining);
   EXPECT_EQ(resumed->directory->identity().incarnation, interrupted);
+
+  // Once it has run, a copy of its empty directory is a lost disk too.
+  ASSERT_TRUE(survivor->directory->CheckPeer(Self(), interrupted).ok());
+  config_.data_dir = temp_.Sub("copy");
+  EXPECT_TRUE(Begin()->joining);
 }
 
 TEST_F(JoiningTest, AReservedIncarnationIsUsedOnlyOnce) {
