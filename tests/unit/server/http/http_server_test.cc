@@ -829,10 +829,16 @@ TEST_F(HttpServerTest, BothFamilies) {
     client.Send(Get("/hello?6"));
     EXPECT_THAT(client.Answer(), EndsWith("hello 6")) << host;
   }
-  Start("::1");
-  EXPECT_TRUE(IsFree(Loopback4(server_->port()))) << "only asked for IPv6";
-  Start("127.0.0.1");
-  EXPECT_TRUE(IsFree(Loopback6(server_->port()))) << "only asked for IPv4";
+  // Another process may be using the same port of the other family.
+  const auto leaves_free = [this](const char* host, auto other_family) {
+    for (int attempt = 0; attempt < 10; ++attempt) {
+      Start(host);
+      if (IsFree(other_family(server_->port()))) return true;
+    }
+    return false;
+  };
+  EXPECT_TRUE(leaves_free("::1", Loopback4));
+  EXPECT_TRUE(leaves_free("127.0.0.1", Loopback6));
 }
 
 TEST_F(HttpServerTest, SaysWhyItCannotListen) {
