@@ -105,6 +105,13 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeSslContext(
   for (const x509::Certificate& authority : trust.authorities) {
     SSL_CTX_add_client_CA(ssl, authority.get());
   }
+  // OpenSSL would complete the chain at every handshake. The peer has no use
+  // for a root, which is slow to parse.
+  if (std::ranges::all_of(trust.authorities, [](const auto& authority) {
+        return X509_self_signed(authority.get(), /*verify_signature=*/0) == 1;
+      })) {
+    SSL_CTX_set_mode(ssl, SSL_MODE_NO_AUTO_CHAIN);
+  }
   const x509::Certificates& own = identity.certificates;
   if (own.empty()) return context;
   bool ok = SSL_CTX_use_certificate(ssl, own.front().get()) == 1 &&

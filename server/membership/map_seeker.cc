@@ -20,6 +20,8 @@ void MapSeeker::Start() {
   thread_ = std::thread([this] {
     AskAtStart();
     absl::BitGen random;
+    // Otherwise all servers would ask the same member of group 0 at once.
+    next_ = absl::Uniform<uint32_t>(random);
     while (!stop_.WaitForNotificationWithTimeout(
         Pause() * absl::Uniform(random, 0.8, 1.2)))
       Round();

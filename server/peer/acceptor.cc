@@ -83,15 +83,15 @@ class Acceptor::Waiting : public Poller::Watcher {
       if (n <= 0) return absl::UnavailableError("closed by the other side");
       absl::StatusOr<Opening> opening =
           ReadOpening(absl::string_view(first, static_cast<size_t>(n)));
-      if (!opening.ok() || opening->kind != Opening::Kind::kTls ||
-          stream_.has_tls()) {
-        return opening;
-      }
+      if (!opening.ok() || stream_.has_tls()) return opening;
+      const bool of_grpc = opening->kind == Opening::Kind::kOtherTls;
+      if (opening->kind != Opening::Kind::kTls && !of_grpc) return opening;
       // Handshakes with callers that have given up would keep a busy server
       // from ever reaching one that is still waiting.
       if (CallerHasClosed(stream_.fd())) {
         return absl::UnavailableError("closed by the other side");
       }
+      if (of_grpc) return opening;
       const auto& tls = acceptor_->options_.access->tls();
       if (tls == nullptr) {
         // Without it the client could not tell this from a server that is down.

@@ -85,7 +85,7 @@ class PeerConnection : public Poller::Watcher,
 
   static constexpr absl::Duration kSayWithin = absl::Seconds(4);
   static constexpr absl::Duration kMaxSilence = absl::Seconds(13);
-  static constexpr absl::Duration kMaxGreeting = absl::Seconds(5);
+  static constexpr absl::Duration kMaxGreeting = absl::Seconds(10);
   // A frame takes messages up to the first of these, and whole ones: together
   // they stay below the last.
   static constexpr uint64_t kMaxBatchBytes = 4 << 20;

@@ -28,6 +28,7 @@ class TcpTransport::Connector : public Poller::Watcher,
 
   void Open() {
     if (stopped_) return;
+    if (MustWaitForHandshakes()) return Retry();
     transport_->resolver_.Resolve(
         peer_.address,
         [self = weak_from_this(), poller = transport_->poller_](
@@ -53,9 +54,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     }
     // A peer that has yet to start takes a whole TLS handshake to say so. In a
     // large cluster those would use up the CPU that it needs.
-    const bool costly = !connection->came_up() && peer_principal_ != nullptr;
-    Retry(costly && transport_->IsLarge() ? kCostlyRetry
-                                          : absl::ZeroDuration());
+    Retry(/*costly=*/!connection->came_up() && peer_principal_ != nullptr);
   }
   // The peer has asked for a connection.
   void Hurry() {
@@ -116,13 +115,20 @@ class TcpTransport::Connector : public Poller::Watcher,
         return;
       }
       timeouts_.Connected(MonotonicTime() - attempt_began_);
-      LimitAttempt(handshake_timeout_);
+      if (MustWaitForHandshakes()) {
+        CloseSocket();
+        return Retry();
+      }
+      // A member of group 0 may have a handshake with every server to do.
+      LimitAttempt(transport_->IsLarge() ? kLastHandshakeTimeout
+                                         : handshake_timeout_);
       if (with_tls_ && !BeginTls()) return;
     }
     if (stream_.has_tls() && !Shake()) return;
     transport_->poller_->Cancel(&timer_);
     transport_->poller_->Unwatch(watch_, stream_.fd());
     watch_ = 0;
+    if (stream_.has_tls()) --transport_->handshakes_;
     peer_principal_ = stream_.principal();
     auto connection = std::make_shared<PeerConnection>(
         transport_, std::move(stream_), peer_.id);
@@ -132,6 +138,11 @@ class TcpTransport::Connector : public Poller::Watcher,
   }
 
  private:
+  // On a busy host, many handshakes at once would all time out together.
+  bool MustWaitForHandshakes() const {
+    return transport_->handshakes_ >= kMaxHandshakes && replaced_ == nullptr &&
+           transport_->connectors_.size() > kv::kMostServersOfFullMesh;
+  }
   bool BeginTls() {
     const iovec magic = {const_cast<char*>(kTlsMagic.data()), kTlsMagic.size()};
     if (stream_.Write({&magic, 1}) != static_cast<ssize_t>(kTlsMagic.size())) {
@@ -142,6 +153,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     tls_generation_ = access.tls()->generation();
     own_certificate_ = access.tls()->texts().certificate;
     stream_.BeginTls(*access.tls(), /*as_server=*/false, access.encrypter());
+    ++transport_->handshakes_;
     return true;
   }
   // Whether the handshake is over, and it is a server of the cluster.
@@ -184,6 +196,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     TryNext();
   }
   void TryNext() {
+    const bool costly = stream_ && stream_.has_tls();
     CloseSocket();
     while (next_ < addresses_.size()) {
       stream_ = Stream(StartConnecting(addresses_[next_++]));
@@ -195,7 +208,7 @@ class TcpTransport::Connector : public Poller::Watcher,
                                           shared_from_this());
       return;
     }
-    Retry();
+    Retry(costly);
   }
   void LimitAttempt(absl::Duration timeout) {
     transport_->poller_->Cancel(&timer_);
@@ -213,9 +226,10 @@ class TcpTransport::Connector : public Poller::Watcher,
   void CloseSocket() {
     if (!stream_) return;
     transport_->poller_->Unwatch(watch_, stream_.fd());
+    if (stream_.has_tls()) --transport_->handshakes_;
     stream_ = Stream();
   }
-  void Retry(absl::Duration least = absl::ZeroDuration()) {
+  void Retry(bool costly = false) {
     transport_->poller_->Cancel(&timer_);
     if (stopped_) return;
     if (replaced_ != nullptr) {
@@ -224,6 +238,8 @@ class TcpTransport::Connector : public Poller::Watcher,
       own_certificate_.clear();
       return;
     }
+    const absl::Duration least =
+        costly && transport_->IsLarge() ? kCostlyRetry : absl::ZeroDuration();
     const absl::Duration delay =
         std::max(delay_, least) * absl::Uniform(transport_->random_, 0.8, 1.2);
     // So the attempts per second have a bound, however many peers are down.

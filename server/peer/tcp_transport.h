@@ -61,6 +61,8 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // server/peer/connect_timeouts.h.
   static constexpr absl::Duration kHandshakeTimeout = absl::Seconds(1);
   static constexpr absl::Duration kLastHandshakeTimeout = absl::Seconds(8);
+  // Outgoing ones at a time, if this node opens many connections.
+  static constexpr size_t kMaxHandshakes = 4;
   static constexpr absl::Duration kRefusalLogInterval = absl::Seconds(10);
   // Between two looks at who is silent or gone.
   static constexpr absl::Duration kLookInterval = absl::Milliseconds(500);
@@ -186,6 +188,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::atomic<PeerHandler*> handler_{nullptr};
   // Poller's thread.
   absl::flat_hash_map<raft::NodeId, std::shared_ptr<Connector>> connectors_;
+  size_t handshakes_ = 0;  // of TLS, that the connectors have under way
   absl::flat_hash_set<std::shared_ptr<PeerConnection>> connections_;
   std::vector<std::pair<raft::NodeId, std::vector<GroupMessage>>> arrived_;
   std::vector<raft::NodeId> gone_;  // told of after what they have said

@@ -17,6 +17,7 @@
 
 #include "absl/strings/string_view.h"
 #include "tests/support/certificates.h"
+#include "tests/support/pki.h"
 
 namespace kv739 {
 namespace {
@@ -252,6 +253,23 @@ TEST_F(StreamTest, TheClientRefusesServersOfAnotherCa) {
   EXPECT_THAT(client_.status().message(),
               HasSubstr("its certificate was rejected: "));
   EXPECT_THAT(server_.status().message(), HasSubstr("unknown ca"));
+}
+
+TEST_F(StreamTest, AnIntermediateCaFromTheCaFileCompletesTheChain) {
+  const test::Issued root = test::IssueRoot("root");
+  const test::Issued middle = test::Issue(root, {.name = "middle", .role = ""});
+  const test::Issued leaf = test::Issue(middle, {.name = "server"});
+  const TlsFiles server = {ca_.Path("both"), ca_.Path("leaf"), ca_.Path("key"),
+                           ""};
+  const TlsFiles client = {ca_.Path("root"), "", "", ""};
+  test::WriteKey(client.ca, root.certificate);
+  test::WriteKey(server.ca, root.certificate + middle.certificate);
+  test::WriteKey(
+      server.certificate,
+      leaf.certificate.substr(0, leaf.certificate.rfind("-----BEGIN")));
+  test::WriteKey(server.key, leaf.key);
+  Begin(client, server);
+  EXPECT_TRUE(Shake()) << client_.status();
 }
 
 TEST_F(StreamTest, TheServerRefusesWhoHasExpired) {

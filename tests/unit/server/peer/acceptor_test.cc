@@ -220,6 +220,7 @@ TEST_F(AcceptorTest, WithoutAnyDescriptorConnectionsEndAndNobodyWaits) {
 TEST_F(AcceptorTest, ACallerThatHasGivenUpGetsNoHandshake) {
   Prepare(absl::Hours(1), 1000);
   RawPeer(port_).Say(std::string(kTlsMagic));
+  RawPeer(port_).Say("\x16\x03\x01 a handshake of gRPC");
   RawPeer waiting(port_);
   waiting.Say(Opening(7));
   poller_.Start();

@@ -1,6 +1,9 @@
 // Nodes that talk without gRPC around them, so that sanitizers see all of it.
 #include "server/peer/tcp_transport.h"
 
+#include <poll.h>
+#include <sys/socket.h>
+
 #include <atomic>
 #include <condition_variable>
 #include <map>
@@ -225,6 +228,41 @@ TEST(TcpTransportTest, AServerWhoseCertificateIsRevokedIsCutOff) {
   one.AwaitGone();
   two.AwaitGone();
   EXPECT_FALSE(one.transport().Connected(NodeId(2)));
+}
+
+TEST(TcpTransportTest, ANodeWithManyPeersLimitsItsHandshakes) {
+  const test::TestCa ca;
+  const auto access = std::make_shared<Access>(
+      TlsMode::kRequire, TlsContext::Make(ca.Make("node")).value());
+  std::vector<Listening> silent;
+  std::vector<TcpTransport::Peer> peers;
+  for (uint64_t id = 2; id < 22; ++id) {
+    silent.push_back(ListenOn("127.0.0.1:0").value());
+    peers.push_back({NodeId(id), silent.back().addresses[0]});
+  }
+  Node one(1, "localhost:0", access);
+  one.Start(peers);
+  std::vector<Socket> accepted;
+  size_t handshakes = 0;
+  for (const Listening& listening : silent) {
+    pollfd ready = {listening.sockets[0].fd(), POLLIN, 0};
+    ASSERT_EQ(poll(&ready, 1, 60'000), 1);
+    accepted.emplace_back(accept(ready.fd, nullptr, nullptr));
+    char first = 0;
+    if (recv(accepted.back().fd(), &first, 1, 0) == 1) ++handshakes;
+  }
+  EXPECT_EQ(handshakes, TcpTransport::kMaxHandshakes);
+
+  // Abandoned and finished handshakes both make room for others.
+  std::vector<std::unique_ptr<Node>> nodes;
+  for (TcpTransport::Peer& peer : peers) {
+    nodes.push_back(
+        std::make_unique<Node>(peer.id.value(), "localhost:0", access));
+    nodes.back()->Start({{NodeId(1), one.address()}});
+    peer.address = nodes.back()->address();
+  }
+  one.transport().SetPeers(peers);
+  for (const auto& node : nodes) node->AwaitEpochs(1);
 }
 
 // A peer that is reported as gone causes an election.
