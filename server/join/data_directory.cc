@@ -207,8 +207,8 @@ class PosixDataDirectory : public DataDirectory {
                                                        : MakeDirectories(dir);
       if (!s.ok()) return s;
     }
-    OpenVouched();
-    return OpenPeers();
+    if (absl::Status s = OpenPeers(); !s.ok()) return s;
+    return OpenVouched();
   }
 
   const Identity& identity() const override { return identity_; }
@@ -319,19 +319,15 @@ class PosixDataDirectory : public DataDirectory {
     return OpenContent();
   }
 
-  // A corrupt file is no reason to stop: at feature level 0, a restarted server
-  // connects to all others.
-  void OpenVouched() {
+  absl::Status OpenVouched() {
+    if (const absl::MutexLock lock(&mutex_); level_ > 0)
+      return absl::OkStatus();  // it is no longer needed
     const auto text = ReadWholeFile(File(kVouched), kMaxPeersBytes);
-    if (absl::IsNotFound(text.status())) return;
-    const auto vouched =
-        text.ok() ? ParsePeers(*text, File(kVouched)) : text.status();
-    if (vouched.ok()) {
-      vouched_ = *vouched;
-    } else {
-      LogWarn(EventType::kStorage, vouched.status().message(),
-              "; continuing without it");
-    }
+    if (absl::IsNotFound(text.status())) return absl::OkStatus();
+    if (!text.ok()) return absl::DataLossError(text.status().message());
+    const auto vouched = ParsePeers(*text, File(kVouched));
+    if (vouched.ok()) vouched_ = *vouched;
+    return vouched.status();
   }
 
   absl::Status OpenPeers() {

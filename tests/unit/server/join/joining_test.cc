@@ -384,6 +384,17 @@ TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
   EXPECT_TRUE(Begin()->joining);
 }
 
+TEST_F(JoiningTest, ACorruptVouchedFilePreventsAStartOnlyAtLevelZero) {
+  Start();
+  const std::string path = config_.data_dir + "/vouched";
+  WriteText(path, "kv739 pee");
+  EXPECT_THAT(Fail(kExitDirectory), HasSubstr(path));
+  std::filesystem::remove(path);
+  ASSERT_TRUE(Begin()->directory->KeepLevel(1).ok());
+  WriteText(path, "kv739 pee");
+  EXPECT_TRUE(Begin().ok());
+}
+
 TEST_F(JoiningTest, AReservedIncarnationIsUsedOnlyOnce) {
   const auto open = [&] { return *DataDirectory::Open(config_.data_dir); };
   const uint64_t reserved = *open()->ReserveIncarnation();
