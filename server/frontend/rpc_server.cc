@@ -239,6 +239,11 @@ void RpcServer::UpdatePeers(std::shared_ptr<const kv::ClusterMap> map) {
 
 std::vector<TcpTransport::Peer> RpcServer::PeersOf(const kv::ClusterMap& map) {
   std::vector<TcpTransport::Peer> peers;
+  absl::flat_hash_set<raft::NodeId> own_groups;
+  for (const kv::GroupInfo& group : map.groups) {
+    if (group.Concerns(options_.transport.self))
+      own_groups.insert(group.members.begin(), group.members.end());
+  }
   absl::flat_hash_set<std::string> addresses;  // in use
   for (const kv::NodeInfo& node : map.nodes) {
     if (node.state != kv::NodeState::kLeft) {
@@ -259,7 +264,7 @@ std::vector<TcpTransport::Peer> RpcServer::PeersOf(const kv::ClusterMap& map) {
       // Where another node has taken its place it is not there any more.
       connect = ticks_ < it->second && !addresses.contains(address);
     }
-    peers.push_back({node.id, address, connect});
+    peers.push_back({node.id, address, connect, own_groups.contains(node.id)});
   }
   absl::erase_if(left_until_, [&map](const auto& left) {
     return map.FindNode(left.first) == nullptr;

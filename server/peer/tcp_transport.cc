@@ -56,6 +56,7 @@ class TcpTransport::Connector : public Poller::Watcher,
     // large cluster those would use up the CPU that it needs.
     Retry(/*costly=*/!connection->came_up() && peer_principal_ != nullptr);
   }
+  bool IsHeldBack() const { return is_pausing_ && MustWaitForHandshakes(); }
   // The peer has asked for a connection.
   void Hurry() {
     if (!is_pausing_) return;
@@ -141,6 +142,7 @@ class TcpTransport::Connector : public Poller::Watcher,
   // On a busy host, many handshakes at once would all time out together.
   bool MustWaitForHandshakes() const {
     return transport_->handshakes_ >= kMaxHandshakes && replaced_ == nullptr &&
+           !peer_.in_own_group &&
            transport_->connectors_.size() > kv::kMostServersOfFullMesh;
   }
   bool BeginTls() {
@@ -339,7 +341,7 @@ void TcpTransport::ApplyPeers() {
 void TcpTransport::Know(const Peer& peer) {
   if (peer.id == options_.self) return;
   peers_[peer.id] = {std::make_shared<PeerLink>(peer.id, peer.address),
-                     peer.connect};
+                     peer.connect, peer.in_own_group};
 }
 
 void TcpTransport::SetNeighbors(
@@ -366,7 +368,7 @@ void TcpTransport::UpdateConnectors() {
       if (connectors_.contains(id)) {
         if (!wanted) removed.push_back(id);
       } else if (wanted && (neighbors_ || id > options_.self)) {
-        added.push_back({id, known.link->address()});
+        added.push_back({id, known.link->address(), true, known.in_own_group});
       }
     }
   }
@@ -593,7 +595,8 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
                      ServerNameAndId(options_.self)));
   }
   if (!expected && identity.from > options_.self &&
-      connectors_.contains(identity.from)) {
+      connectors_.contains(identity.from) &&
+      !connectors_.at(identity.from)->IsHeldBack()) {
     connectors_.at(identity.from)->Hurry();
     return absl::FailedPreconditionError(
         absl::StrCat(sender, " may not open a connection, because ",

@@ -5,7 +5,8 @@
 //
 // After SetNeighbors(), a node opens connections only to its neighbors,
 // whatever their ids, and closes them when they cease to be. If both nodes try
-// to open one, the smaller id rejects the other's.
+// to open one, the smaller id rejects the other's, unless its own attempt is
+// waiting for other handshakes.
 //
 // A connection whose hello does not name this cluster, this node and a known
 // peer with the incarnation it is known by is refused: counted per
@@ -82,6 +83,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
     // A connection is opened (by the smaller id); otherwise only accepted, for
     // those who come to hear that they are no longer wanted.
     bool connect = true;
+    bool in_own_group = false;  // exempt from kMaxHandshakes
   };
 
   // `map_epoch` is the newest known here, for all to read.
@@ -148,6 +150,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   struct Known {
     std::shared_ptr<PeerLink> link;
     bool connect = true;
+    bool in_own_group = false;
   };
 
   std::shared_ptr<PeerLink> Find(raft::NodeId id) const;

@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <atomic>
 #include <condition_variable>
 #include <map>
@@ -252,6 +253,25 @@ TEST(TcpTransportTest, ANodeWithManyPeersLimitsItsHandshakes) {
     if (recv(accepted.back().fd(), &first, 1, 0) == 1) ++handshakes;
   }
   EXPECT_EQ(handshakes, TcpTransport::kMaxHandshakes);
+
+  // A member of its own group, and a peer that calls, do not wait for those.
+  Node member(30, "localhost:0", access);
+  Node caller(31, "localhost:0", access);
+  member.Start({{NodeId(1), one.address()}});
+  auto more = peers;
+  more.push_back({NodeId(30), member.address(), true, /*in_own_group=*/true});
+  more.push_back({NodeId(31), silent[0].addresses[0]});
+  one.transport().SetPeers(more);
+  member.AwaitEpochs(1);
+  caller.transport().SetNeighbors(std::vector{NodeId(1)});
+  caller.Start({{NodeId(1), one.address()}});
+  caller.AwaitEpochs(1);
+  EXPECT_EQ(std::ranges::count_if(accepted,
+                                  [](const Socket& socket) {
+                                    pollfd closed = {socket.fd(), POLLRDHUP, 0};
+                                    return poll(&closed, 1, 0) == 0;
+                                  }),
+            handshakes);
 
   // Abandoned and finished handshakes both make room for others.
   std::vector<std::unique_ptr<Node>> nodes;
