@@ -191,7 +191,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::atomic<PeerHandler*> handler_{nullptr};
   // Poller's thread.
   absl::flat_hash_map<raft::NodeId, std::shared_ptr<Connector>> connectors_;
-  size_t handshakes_ = 0;  // of TLS, that the connectors have under way
+  size_t handshakes_ = 0;  // outgoing TLS handshakes in progress
   absl::flat_hash_set<std::shared_ptr<PeerConnection>> connections_;
   std::vector<std::pair<raft::NodeId, std::vector<GroupMessage>>> arrived_;
   std::vector<raft::NodeId> gone_;  // told of after what they have said
