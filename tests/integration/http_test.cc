@@ -861,13 +861,14 @@ TEST_F(HttpTest, AServerThatIsDownIsNoWorkerAndMakesEvents) {
   const auto workers = [] { return Ask("GET", "/api/kv/workers").json(); };
   cluster().KillHard(1);
   ASSERT_TRUE(Eventually([&] { return reported("unreachable"); }));
-  EXPECT_EQ(workers().size(), 4u);
+  // The event can come from another server than the one that lists workers.
+  ASSERT_TRUE(Eventually([&] { return workers().size() == 4; }));
   EXPECT_EQ(workers()[1]["id"], "w3");
   EXPECT_THAT(Ask("PUT", "/api/kv/k", "v").body,
               AllOf(HasSubstr("w3"), ::testing::Not(HasSubstr("w2"))));
   ASSERT_TRUE(cluster().Restart(1).ok());
   EXPECT_TRUE(Eventually([&] { return reported("reachable again"); }));
-  EXPECT_EQ(workers().size(), 5u);
+  EXPECT_TRUE(Eventually([&] { return workers().size() == 5; }));
 }
 
 }  // namespace

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "client/lib739kv.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
@@ -47,6 +48,22 @@ class TempDir {
   char name_[32] = "/tmp/kv739-member-XXXXXX";
   std::string path_;
 };
+
+// Whether `call(timeout_ms)` times out in the step that `message` describes. On
+// a slow machine it times out in an earlier step, and is retried with more
+// time.
+::testing::AssertionResult TimesOutWith(const char* message,
+                                        const std::function<int(int)>& call) {
+  int code = KV739_E_UNKNOWN;
+  for (int ms = 400; ms < 20'000 && code != KV739_OK; ms *= 2) {
+    code = call(ms);
+    if (!absl::StrContains(kv739_last_error(), message)) continue;
+    if (code == KV739_E_UNKNOWN) return ::testing::AssertionSuccess();
+    break;
+  }
+  return ::testing::AssertionFailure()
+         << "code " << code << ": " << kv739_last_error();
+}
 
 // A client of a cluster whose file and map the test gives. Supervisors are
 // looked for in a folder of its own.
@@ -101,6 +118,16 @@ class MembershipTest : public ::testing::Test {
   int Start(int server, int is_new, int timeout_ms = 0) {
     return kv739_client_start(client_, cluster_->address(server).c_str(),
                               is_new, timeout_ms);
+  }
+  auto LeaveTimesOut(int server, int clean, const char* message) {
+    return TimesOutWith(message,
+                        [&](int ms) { return Leave(server, clean, ms); });
+  }
+  auto RestartTimesOut(int server, int is_new, const char* message) {
+    return TimesOutWith(message, [&](int ms) {
+      cluster_->Stop(server);
+      return Start(server, is_new, ms);
+    });
   }
 
   TempDir dir_;
@@ -229,17 +256,14 @@ TEST_F(LeaveTest, ALeaderOnAnotherHostIsNamed) {
 
 TEST_F(LeaveTest, AtTheDeadlineItGoesOn) {
   cluster_->SetMapsUntilLeft(-1);
-  EXPECT_EQ(Leave(1, 0, 300), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(),
-              HasSubstr("still in group 0; the removal continues"));
+  EXPECT_TRUE(LeaveTimesOut(1, 0, "still in group 0; the removal continues"));
   cluster_->SetMapsUntilLeft(1);
   EXPECT_EQ(Leave(1, 0), KV739_OK) << kv739_last_error();
 }
 
 TEST_F(LeaveTest, WithoutALeaderNothingIsRecorded) {
   cluster_->SetLeader(kGroup, -1);
-  EXPECT_EQ(Leave(1, 0, 300), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("(group 0) has no leader"));
+  EXPECT_TRUE(LeaveTimesOut(1, 0, "(group 0) has no leader"));
   EXPECT_EQ(cluster_->map().nodes[1].state, kv::NodeState::kActive);
 }
 
@@ -249,8 +273,8 @@ TEST_F(LeaveTest, NobodyAnswers) {
 }
 
 TEST_F(LeaveTest, CleanWaitsUntilTheServerIsGone) {
-  EXPECT_EQ(Leave(1, 1, 400), KV739_E_UNKNOWN) << "it runs on";
-  EXPECT_THAT(kv739_last_error(), HasSubstr("its process has not exited"));
+  EXPECT_TRUE(LeaveTimesOut(1, 1, "its process has not exited"))
+      << "it runs on";
   cluster_->Stop(1);
   EXPECT_EQ(Leave(1, 1), KV739_OK) << kv739_last_error();
 }
@@ -325,21 +349,17 @@ TEST_F(StartTest, SaysWhatToRunWhereNobodyCanStartIt) {
 }
 
 TEST_F(StartTest, ReturnsWhenItHasCaughtUp) {
-  cluster_->Stop(2);
   GiveSupervisor();
   cluster_->SetApplied(2, 7);
-  EXPECT_EQ(Start(2, 0, 3000), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(),
-              HasSubstr("has applied entry 7 of 100 in group 0"));
-  cluster_->Stop(2);
+  EXPECT_TRUE(RestartTimesOut(2, 0, "has applied entry 7 of 100 in group 0"));
   cluster_->SetApplied(2, 100);
   cluster_->SetHealthy(2, false);
-  EXPECT_EQ(Start(2, 0, 3000), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("unhealthy"));
+  EXPECT_TRUE(RestartTimesOut(2, 0, "unhealthy"));
   cluster_->Stop(2);
   cluster_->SetHealthy(2, true);
+  starts_ = 0;
   EXPECT_EQ(Start(2, 0), KV739_OK) << kv739_last_error();
-  EXPECT_EQ(starts_, 3);
+  EXPECT_EQ(starts_, 1);
   EXPECT_FALSE(is_new_);
 }
 
@@ -349,9 +369,8 @@ TEST_F(StartTest, WithoutAMajorityThereIsNobodyToCatchUpWith) {
   cluster_->SetHealthy(3, false);
   cluster_->SetLeader(kGroup, -1);
   EXPECT_EQ(Start(3, 0), KV739_OK) << kv739_last_error();
-  EXPECT_EQ(Start(2, 0, 3000), KV739_E_UNKNOWN) << "three of five are enough";
-  EXPECT_THAT(kv739_last_error(),
-              HasSubstr("is waiting for a leader of group 0"));
+  EXPECT_TRUE(RestartTimesOut(2, 0, "is waiting for a leader of group 0"))
+      << "three of five are enough";
 }
 
 TEST_F(StartTest, ANewOneIsASpareOrAVoter) {
@@ -361,10 +380,8 @@ TEST_F(StartTest, ANewOneIsASpareOrAVoter) {
   without.nodes.pop_back();
   without.epoch = 2;
   cluster_->SetMap(without);
-  cluster_->Stop(5);
   GiveSupervisor();
-  EXPECT_EQ(Start(5, 1, 400), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("has not joined yet"));
+  EXPECT_TRUE(RestartTimesOut(5, 1, "has not joined yet"));
   EXPECT_TRUE(is_new_);
 
   kv::ClusterMap joining = with;
@@ -373,9 +390,7 @@ TEST_F(StartTest, ANewOneIsASpareOrAVoter) {
                               with.nodes[5].id};
   std::sort(joining.groups[0].target.begin(), joining.groups[0].target.end());
   cluster_->SetMap(joining);
-  cluster_->Stop(5);
-  EXPECT_EQ(Start(5, 1, 400), KV739_E_UNKNOWN);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("is not a voter in group 0 yet"));
+  EXPECT_TRUE(RestartTimesOut(5, 1, "is not a voter in group 0 yet"));
 
   kv::ClusterMap spare = with;
   spare.epoch = 4;
