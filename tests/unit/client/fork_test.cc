@@ -12,6 +12,7 @@
 
 #include "client/lib739kv.h"
 #include "tests/support/fake_kv_server.h"
+#include "tests/support/sanitizer.h"
 
 namespace kv739 {
 namespace {
@@ -161,6 +162,9 @@ TEST(ForkTest, HandleOfTheParent) {
 
 // The locks of the library are free in a child, whoever held them.
 TEST(ForkTest, WhileOtherThreadsCall) {
+  if (testing::kAddressSanitizer) {
+    GTEST_SKIP() << "with Clang 14, a child can inherit a locked allocator";
+  }
   FakeCluster cluster(5);
   ASSERT_EQ(kv739_init(cluster.config_file().c_str()), 0);
   std::atomic<bool> stop{false};
