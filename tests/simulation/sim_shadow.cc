@@ -75,6 +75,11 @@ std::string Missing(const ShadowLog& durable, const ShadowLog& found,
       found.hard.vote != durable.hard.vote) {
     return absl::StrCat("its vote in term ", durable.hard.term.value());
   }
+  // A snapshot that conflicts with the log replaces all of it, even if the
+  // server crashes before it has submitted that write.
+  if (found.start.index > durable.start.index && !durable.Covers(found.start)) {
+    return "";
+  }
   Index replaced = durable.last() + 1;  // from here on
   for (const wal::GroupWrite& write : under_way) {
     if (write.group != group) continue;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "server/log/logging.h"
+#include "tests/simulation/sim_shadow.h"
 #include "tests/simulation/world.h"
 #include "tests/support/sanitizer.h"
 
@@ -131,6 +132,23 @@ TEST_F(WorldTest, ABackupWithPagesOfADeletedCollectionIsRestored) {
   options.seed = 36029180750059;
   options.seconds = 60;
   EXPECT_EQ(Run(options).new_clusters, 1u);
+}
+
+TEST_F(WorldTest, ADeposedLeaderLosesPowerWhileASnapshotReplacesItsLog) {
+  Options options;
+  options.seed = 26212904400171;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).crashes, 0u);
+}
+
+TEST(ShadowLogTest, OnlyAConflictingSnapshotMayDropLaterEntries) {
+  ShadowLog durable;
+  durable.terms.assign(3, raft::Term(1));
+  ShadowLog found;
+  found.start = {raft::Term(1), raft::Index(2)};
+  EXPECT_EQ(Missing(durable, found, {}, raft::GroupId(0)), "entry 3 of term 1");
+  found.start.term = raft::Term(2);
+  EXPECT_EQ(Missing(durable, found, {}, raft::GroupId(0)), "");
 }
 
 // Without a Tick in front of it, an append behind a cutover sees an expired
