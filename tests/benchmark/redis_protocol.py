@@ -15,7 +15,6 @@ import argparse
 import contextlib
 import csv
 import json
-import shutil
 import subprocess
 import sys
 import threading
@@ -35,7 +34,6 @@ import resp  # noqa: E402
 import servers  # noqa: E402
 from ranges import Table, new_table, show  # noqa: E402
 
-VALKEY = shutil.which("valkey-server") or fixture.ROOT / ".local/tools/valkey-server"
 CONNECTIONS = 50
 FAILOVER_CONNECTIONS = 8
 # That of rate-limiter-flexible.
@@ -239,10 +237,10 @@ def measure_failover(bench: Bench) -> None:
 def replicated_redis(options: argparse.Namespace) -> Iterator[Endpoint]:
     durable = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
     with contextlib.ExitStack() as stack:
-        port = stack.enter_context(servers.redis(*durable, program=VALKEY))
+        port = stack.enter_context(servers.redis(*durable, program=servers.VALKEY))
         replica = [*durable, "--replicaof", "127.0.0.1", str(port)]
         for _ in range(4):
-            stack.enter_context(servers.redis(*replica, program=VALKEY))
+            stack.enter_context(servers.redis(*replica, program=servers.VALKEY))
         with resp.Connection(port) as connection:
             fixture.wait_for("the replicas of Redis", lambda: connection.call(
                 "INFO", "replication").count(b"state=online") == 4)

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Counts the jobs that Sidekiq and BullMQ lose while servers are killed.
 
-kv739 is behind haproxy, and the queue's slot moves after each kill. Redis has four replicas, three
+kv739 is behind haproxy, and the queue's slot moves after each kill. Valkey has four replicas, three
 sentinels and `appendfsync always`. Each kill hits the queue's leader or the primary, which restarts
 after the failover. A backup of kv739 is taken under the load, and restored and checked at the end.
-Needs `./run install redis_clients`. Fails if kv739 loses a job.
+Needs `./run install redis_clients compare`. Fails if kv739 loses a job.
 """
 
 import argparse
@@ -85,7 +85,7 @@ def sentinel() -> Iterator[Store]:
             home = sandbox.home / str(port)
             home.mkdir(exist_ok=True)
             (home / "conf").write_text(f"bind 127.0.0.1\nport {port}\ndir {home}\n{settings}")
-            processes[port] = sandbox.spawn(["redis-server", home / "conf", *flags])
+            processes[port] = sandbox.spawn([servers.VALKEY, home / "conf", *flags])
             processes[port].wait_for_redis(port)
 
         def start_server(port: int, of: int) -> None:

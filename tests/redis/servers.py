@@ -1,11 +1,13 @@
 """The servers of the Redis tests: redis-server, and a kv739 cluster with Redis listeners."""
 
 import contextlib
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import fixture
 
+VALKEY = shutil.which("valkey-server") or fixture.ROOT / ".local/tools/valkey-server"
 SMALL_STORAGE = "storage: {wal_segment_bytes: 8MiB, write_buffer_bytes: 8MiB}\n"
 # On a busy machine, an election or a script can take longer than the defaults allow.
 PATIENT = "redis: {timeout_ms: 30000, script_timeout_ms: 10000, allow_flush: true}\n"
