@@ -314,7 +314,11 @@ void Applications::ReadDuringInstallation(SimServer* server,
     get.stale = true;
     server->After(random_.Below(20'000) * kMicrosecond, [this, server, get] {
       SubmitDirectly(server, get, [this, get](const kv::Result& result) {
-        if (result.ok()) model_.End(model_.Begin(get).get(), result, false);
+        if (!result.ok()) return;
+        // The model follows this turn's entries only after the turn.
+        world_->queue().Add(world_->now(), [this, get, result] {
+          model_.End(model_.Begin(get).get(), result, false);
+        });
       });
     });
   }

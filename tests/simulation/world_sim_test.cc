@@ -141,6 +141,13 @@ TEST_F(WorldTest, ADeposedLeaderLosesPowerWhileASnapshotReplacesItsLog) {
   EXPECT_GT(Run(options).crashes, 0u);
 }
 
+TEST_F(WorldTest, AWaitingStaleReadSeesAnEntryOfTheSameTurn) {
+  Options options;
+  options.seed = 39407965698419;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).expired, 0u);
+}
+
 TEST(ShadowLogTest, OnlyAConflictingSnapshotMayDropLaterEntries) {
   ShadowLog durable;
   durable.terms.assign(3, raft::Term(1));
