@@ -166,11 +166,16 @@ std::string ClusterPlanner::Left(uint64_t waited, uint64_t ticks) const {
 
 ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
   Say(PlannerState::kBalanced, alone_);
-  // It moves no data, so it need not pause.
+  // These two move no data, so they need not pause.
   if (Change close = Close(view)) return close;
+  Change again;
+  if (view.map.balancing != kv::Balancing::kOn &&
+      !KV739_PLANTED(H7_pause_leaves_a_new_group_without_a_leader)) {
+    again = BeginAgain(view);
+  }
   if (view.map.balancing == kv::Balancing::kPaused) {
     Say(PlannerState::kPaused, "balancing is paused (kv739 rebalance resume)");
-    return std::nullopt;
+    return again;
   }
   if (view.map.balancing == kv::Balancing::kHeld) {
     const uint64_t held = view.waits.BalancingHeld();
@@ -178,7 +183,7 @@ ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
         absl::StrCat("a move was cancelled; balancing resumes in ",
                      Left(held, options_.hold_ticks),
                      " (to resume now: kv739 rebalance resume)"));
-    if (held < options_.hold_ticks) return std::nullopt;
+    if (held < options_.hold_ticks) return again;
     return kv::SetBalancing{kv::Balancing::kOn, /*if_held=*/true};
   }
   for (const auto step :

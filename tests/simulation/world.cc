@@ -406,8 +406,9 @@ void World::Calm() {
   }
   if (!RunUntilTrue(kRecoveryNanos + 10 * kElectionNanos,
                     [this] { return AllLed(); })) {
-    return checks_.Fail(absl::StrCat(
-        "P9 no leader within ten election timeouts", DescribeReplicas()));
+    return checks_.Fail(
+        absl::StrCat("P9 no leader within ten election timeouts", DescribeMap(),
+                     DescribeReplicas()));
   }
   if (!RunUntilTrue(
           10 * kElectionNanos + (result_.lost_groups > 0 ? kOperatorNanos : 0),

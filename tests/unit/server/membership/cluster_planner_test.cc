@@ -218,6 +218,23 @@ TEST(ClusterPlannerTest, AGroupWhoseFirstServerIsLostBeginsWithAnother) {
   EXPECT_NE(As<kv::FormGroup>(again)->seed, lost);
 }
 
+TEST(ClusterPlannerTest, APauseDoesNotLeaveANewGroupWithoutALeader) {
+  for (const Balancing balancing : {Balancing::kPaused, Balancing::kHeld}) {
+    PlannerWorld world(5);
+    world.Join(100, 5);
+    ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+    const kv::GroupInfo group = world.map.groups.back();
+    world.map.balancing = balancing;
+    ++world.map.epoch;
+    world.away = {group.members.front()};
+
+    const auto again = world.Wait(kLost + 2);
+    ASSERT_NE(As<kv::FormGroup>(again), nullptr);
+    EXPECT_EQ(As<kv::FormGroup>(again)->instead, group.id);
+    EXPECT_EQ(world.map.balancing, balancing);
+  }
+}
+
 TEST(ClusterPlannerTest, ANewGroupThatLostUnreportedVotersIsFormedAgain) {
   PlannerWorld world(5);
   world.Join(100, 5);
