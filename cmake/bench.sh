@@ -49,7 +49,7 @@ command_bench() {
   ((${#programs[@]})) || programs=("${known[@]}")
   if [[ " ${programs[*]} " == *' instructions '* ]]; then
     install_packages build bench
-    build release kv739d kv739 batch_client
+    build release request_path
     tests/benchmark/instructions.py $update || result=$?
     mapfile -t programs < <(printf '%s\n' "${programs[@]}" | grep -vx instructions)
     ((${#programs[@]})) || return "$result"

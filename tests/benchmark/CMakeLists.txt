@@ -21,10 +21,11 @@ if(TARGET PkgConfig::JEMALLOC)
   target_link_libraries(apply_bench PRIVATE PkgConfig::JEMALLOC)
 endif()
 
-# The client that instructions.py counts.
-add_executable(batch_client batch_client.cc)
-kv739_warnings(batch_client)
-target_link_libraries(batch_client PRIVATE 739kv)
+# The program that instructions.py counts.
+add_executable(request_path request_path.cc)
+kv739_warnings(request_path)
+target_link_libraries(request_path PRIVATE kv739_world
+  $<TARGET_NAME_IF_EXISTS:PkgConfig::JEMALLOC>)
 
 # The write-ahead log against RocksDB, on a disk; run it by hand.
 add_executable(wal_bench wal_bench.cc)
