@@ -475,6 +475,10 @@ void Client::StandIn() {
   Tick();
 }
 
+void Client::CloseUnusedConnections() {
+  for (Link* link : Links()) link->CloseIfUnused();
+}
+
 std::vector<Link*> Client::Links() {
   std::vector<Link*> links;
   const std::lock_guard lock(mutex_);

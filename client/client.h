@@ -128,6 +128,10 @@ class Client final : public Runtime, private Link::Owner {
   // back, false when the time is over.
   bool Flush(std::chrono::milliseconds time);
 
+  // Closes the connections that were not used since the previous call. Call it
+  // less often than a server holds a long poll.
+  void CloseUnusedConnections();
+
   // See ReadToken.
   std::string ExportReadToken();
   absl::Status ImportReadToken(absl::string_view text);

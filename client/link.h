@@ -47,6 +47,9 @@ class Link {
   virtual void Tick(Instant /*now*/) {}
   // Asks for the cluster map; the answer is OnMap().
   virtual void AskMap(Instant now) = 0;
+  // Closes the connection if nothing has needed it since the previous call. The
+  // owner is not told, and its next request opens a new one.
+  virtual void CloseIfUnused() {}
   // Ends the connection if its server has this generation.
   virtual void LeaveGeneration(uint64_t /*generation*/) {}
   // Ends the connection; none is opened any more.

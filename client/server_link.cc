@@ -105,6 +105,7 @@ struct ServerLink::Connection : SendGate {
   enum class State { kFinding, kConnecting, kSecuring, kGreeting, kOpen };
 
   void Need() {
+    used = true;
     if (!broken && std::exchange(spare, false) && state == State::kOpen) {
       give_up_at = kNever;
     }
@@ -117,6 +118,7 @@ struct ServerLink::Connection : SendGate {
   bool no_frames = false;  // the server does not know them
   bool tried = false;      // to connect
   bool spare = false;      // nothing has needed it yet
+  bool used = true;        // since the last CloseIfUnused()
   bool taking = false;     // one thread takes what has come
   bool wants_map = false;  // to be asked for
   bool keeps = false;      // `writer` has a rest that the socket did not take
@@ -844,6 +846,26 @@ void ServerLink::Release(Connection* connection) {
     owner_->OnRejected(node_, rejection);
   }
   if (map_due) owner_->OnMap(nullptr, "");
+}
+
+void ServerLink::CloseIfUnused() {
+  Connection* connection = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    connection = connection_.get();
+    if (connection == nullptr || connection->broken ||
+        connection->state != Connection::State::kOpen ||
+        std::exchange(connection->used, false) || connection->writing ||
+        connection->out_operations > 0) {
+      return;
+    }
+    // It sends nothing more, and is replaced only if a request is waiting.
+    connection->drain_by = Now();
+    connection->drained = connection->spare = true;
+    ++connection->holders;
+  }
+  Break(connection, kEnded);
+  Release(connection);
 }
 
 void ServerLink::LeaveGeneration(uint64_t generation) {

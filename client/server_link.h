@@ -55,6 +55,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   void ConnectAhead() override;
   void Tick(Instant now) override;
   void AskMap(Instant now) override;
+  void CloseIfUnused() override;
   void LeaveGeneration(uint64_t generation) override;
   void Stop() override;
   bool IsOpen() override;

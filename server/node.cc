@@ -697,6 +697,7 @@ absl::Status NodeImpl::StartHost() {
     resources_->LookAtDisk();
     if (disk_->known()) RecordHistory();
     if (discovers_) HintPeerAddresses();
+    forwarder_->Tick(MonotonicTime());
     const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
     token_log_.Look(*map, absl::Now());
     for (const MapEvent& event : MapEvents(*logged_map_, *map, self_.id)) {

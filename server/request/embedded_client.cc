@@ -28,6 +28,8 @@ constexpr uint64_t kRangeCallBytes = 64 << 10;
 // The answer is on its way so long before the caller gives up, or a tenth of
 // the time that it waits.
 constexpr absl::Duration kMargin = absl::Milliseconds(50);
+// A connection closes after one to two such periods without a request.
+constexpr absl::Duration kUnusedConnectionTime = absl::Seconds(30);
 
 absl::Duration PatienceFor(absl::Duration time_left) {
   if (time_left == absl::InfiniteDuration()) return kDefaultPatience;
@@ -76,6 +78,7 @@ class EmbeddedClientImpl : public EmbeddedClient {
     return watch_pages_;
   }
   void OnNewMap() override;
+  void Tick(absl::Time now) override;
   void Stop() override;
 
  private:
@@ -103,6 +106,7 @@ class EmbeddedClientImpl : public EmbeddedClient {
 
   mutable std::mutex mutex_;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  absl::Time next_close_ ABSL_GUARDED_BY(mutex_) = absl::InfinitePast();
   uint32_t http_calls_ ABSL_GUARDED_BY(mutex_) = 0;
   uint32_t redis_calls_ ABSL_GUARDED_BY(mutex_) = 0;
   uint32_t watch_calls_ ABSL_GUARDED_BY(mutex_) = 0;
@@ -357,6 +361,20 @@ void EmbeddedClientImpl::OnNewMap() {
   const std::lock_guard lock(mutex_);
   if (client_ != nullptr) client_->LearnMap(*maps_->Get(), "");
   if (watch_client_ != nullptr) watch_client_->LearnMap(*maps_->Get(), "");
+}
+
+void EmbeddedClientImpl::Tick(absl::Time now) {
+  if (maps_->Get()->nodes.size() <= kv::kMostServersOfFullMesh) return;
+  std::array<client::Client*, 2> clients = {};
+  {
+    const std::lock_guard lock(mutex_);
+    if (stopped_ || now < next_close_) return;
+    next_close_ = now + kUnusedConnectionTime;
+    clients = {watch_client_.get(), client_.get()};
+  }
+  for (client::Client* const client : clients) {
+    if (client != nullptr) client->CloseUnusedConnections();
+  }
 }
 
 void EmbeddedClientImpl::Stop() {

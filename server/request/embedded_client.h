@@ -58,6 +58,9 @@ class EmbeddedClient : public CallForwarder {
 
   // `maps` has a newer one. Never waits.
   virtual void OnNewMap() = 0;
+  // To be called every few seconds, with the monotonic time. In a large
+  // cluster, it closes unused connections, so that an idle server has few.
+  virtual void Tick(absl::Time now) = 0;
   // Answers the calls in flight, and rejects all later ones. No operation is
   // submitted to this server afterwards. Again: does nothing.
   virtual void Stop() = 0;

@@ -142,6 +142,17 @@ class HundredServers(fixture.Case):
         self.assertGreater(len(os.listdir(files)), most_files)
         wait_for("the console's connections to close", lambda: len(os.listdir(files)) < most_files)
         self.assertEqual((status["verdict"], len(status["servers"])), ("ok", SERVERS + 1))
+
+        # So do the connections that the server needs to serve keys of all groups.
+        def read_all_keys():
+            for key in KEYS:
+                with urllib.request.urlopen(f"http://localhost:8130/v1/kv/{key}") as response:
+                    self.assertIn(b"value", response.read())
+
+        read_all_keys()
+        most_files = len(os.listdir(files)) - SERVERS // 5 + 2
+        wait_for("unused connections to close", lambda: len(os.listdir(files)) <= most_files, 120)
+        read_all_keys()
         self.assertLess(len(cluster.kv739("status").stdout.splitlines()), 40)
 
         def members():

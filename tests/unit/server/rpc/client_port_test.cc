@@ -1,14 +1,20 @@
 // Connections of lib739kv: what they carry, what ends them, bounds, stop.
 #include <sys/socket.h>
 
+#include <atomic>
 #include <chrono>
+#include <fstream>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "client/client.h"
 #include "client/frame_codec.h"
 #include "gmock/gmock.h"
@@ -416,6 +422,66 @@ TEST_F(ClientPortTest, TheLibraryComesBackAfterABreak) {
   Start(std::move(options));
   EXPECT_EQ(Get(client.get())->result.value, "v");
   client->Close();
+}
+
+// The local addresses of this process's connections to a port of 127.0.0.1.
+std::set<std::string> ConnectionsTo(int port) {
+  const std::string peer = absl::StrFormat(":%04X", port);
+  std::set<std::string> connections;
+  std::ifstream table("/proc/self/net/tcp");
+  for (std::string line; std::getline(table, line);) {
+    const std::vector<std::string> fields =
+        absl::StrSplit(line, ' ', absl::SkipEmpty());
+    const bool established = fields[3] == "01";
+    if (established && absl::EndsWith(fields[2], peer)) {
+      connections.insert(fields[1]);
+    }
+  }
+  return connections;
+}
+
+class UnusedConnectionTest : public ClientPortTest {
+ protected:
+  void SetUp() override {
+    Start();
+    const kv::ClusterMap map = MakeMap({server_->port()});
+    handler_.SetMap(std::make_shared<const kv::ClusterMap>(map));
+    handler_.SetAnswer([](const Operation&) { return Found("v"); });
+    client_ = client::Client::Make(map, {});
+  }
+  void TearDown() override { client_->Close(); }
+
+  std::unique_ptr<client::Client> client_;
+};
+
+TEST_F(UnusedConnectionTest, IsClosedAndOpenedAgainForTheNextRequest) {
+  ASSERT_EQ(Get(client_.get())->result.value, "v");
+  const std::set<std::string> first = ConnectionsTo(server_->port());
+  ASSERT_EQ(first.size(), 1u);
+  for (int i = 0; i < 3; ++i) {
+    client_->CloseUnusedConnections();
+    EXPECT_EQ(Get(client_.get())->result.value, "v");
+    EXPECT_EQ(ConnectionsTo(server_->port()), first);
+  }
+  const absl::Time end = absl::Now() + kPatience;
+  while (!ConnectionsTo(server_->port()).empty()) {
+    ASSERT_LT(absl::Now(), end);
+    client_->CloseUnusedConnections();
+  }
+  EXPECT_EQ(Get(client_.get())->result.value, "v");
+}
+
+TEST_F(UnusedConnectionTest, ClosingLosesNoRequest) {
+  std::atomic<bool> done = false;
+  std::thread closer([&] {
+    while (!done) client_->CloseUnusedConnections();
+  });
+  for (int i = 0; i < 300; ++i) {
+    EXPECT_EQ(Get(client_.get())->result.value, "v");
+  }
+  done = true;
+  closer.join();
+  EXPECT_EQ(client_->Stats().disconnects, 0u);
 }
 
 }  // namespace
