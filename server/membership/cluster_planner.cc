@@ -166,16 +166,16 @@ std::string ClusterPlanner::Left(uint64_t waited, uint64_t ticks) const {
 
 ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
   Say(PlannerState::kBalanced, alone_);
-  // These two move no data, so they need not pause.
+  // These move no data, so they need not pause.
   if (Change close = Close(view)) return close;
-  Change again;
-  if (view.map.balancing != kv::Balancing::kOn &&
+  if (view.map.balancing == kv::Balancing::kOn ||
       !KV739_PLANTED(H7_pause_leaves_a_new_group_without_a_leader)) {
-    again = BeginAgain(view);
+    if (Change give_up = GiveUp(view)) return give_up;
+    if (Change again = BeginAgain(view)) return again;
   }
   if (view.map.balancing == kv::Balancing::kPaused) {
     Say(PlannerState::kPaused, "balancing is paused (kv739 rebalance resume)");
-    return again;
+    return std::nullopt;
   }
   if (view.map.balancing == kv::Balancing::kHeld) {
     const uint64_t held = view.waits.BalancingHeld();
@@ -183,12 +183,11 @@ ClusterPlanner::Change ClusterPlanner::Next(const View& view) {
         absl::StrCat("a move was cancelled; balancing resumes in ",
                      Left(held, options_.hold_ticks),
                      " (to resume now: kv739 rebalance resume)"));
-    if (held < options_.hold_ticks) return again;
+    if (held < options_.hold_ticks) return std::nullopt;
     return kv::SetBalancing{kv::Balancing::kOn, /*if_held=*/true};
   }
   for (const auto step :
-       {&ClusterPlanner::GiveUp, &ClusterPlanner::BeginAgain,
-        &ClusterPlanner::Form, &ClusterPlanner::SpreadOverZones,
+       {&ClusterPlanner::Form, &ClusterPlanner::SpreadOverZones,
         &ClusterPlanner::Relieve, &ClusterPlanner::Move,
         &ClusterPlanner::Even}) {
     if (Change change = (this->*step)(view)) return change;

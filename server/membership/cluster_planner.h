@@ -8,14 +8,14 @@
 //   feature level 0                           | nothing, until it rises
 //   a group that is to go, without slots      | closed after retire_ticks, or
 //                                             | lost_ticks without a majority
+//   a group without slots whose servers are   | a new group continues without
+//   unreachable for give_up_ticks             | them if it can; others are
+//                                             | removed
 //   a new group that its first server has not | after lost_ticks it is given
 //   made, or without a majority               | up, and another id begins with
 //                                             | another server
 //   balancing is paused                       | nothing, until somebody resumes
 //   a move was cancelled                      | nothing for hold_ticks, then on
-//   a group without slots whose servers are   | a new group continues without
-//   unreachable for give_up_ticks             | them if it can; others are
-//                                             | removed
 //   five spares more than are to be kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
 //   a zone has too many voters of a group     | two servers trade places, or

@@ -333,6 +333,19 @@ TEST(ClusterPlannerTest, ALostGroupWithoutSlotsIsRemoved) {
   EXPECT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
 }
 
+TEST(ClusterPlannerTest, APauseDoesNotKeepALostGroupWithoutSlots) {
+  PlannerWorld world(5);
+  world.Join(100, 5);
+  ASSERT_NE(As<kv::FormGroup>(world.Wait(2 * kCalm)), nullptr);
+  world.Settle();
+  ASSERT_TRUE(world.Do(kv::SetBalancing{Balancing::kPaused}).ok());
+  world.Lose(1);
+  EXPECT_FALSE(world.Wait(kGiveUp - 1));
+  EXPECT_EQ(world.status().state, PlannerState::kPaused);
+  ASSERT_NE(As<kv::DrainGroup>(world.Wait(3)), nullptr);
+  EXPECT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
+}
+
 TEST(ClusterPlannerTest, ALostGroupWithSlotsIsKept) {
   PlannerWorld world(10);
   world.Lose(1);
