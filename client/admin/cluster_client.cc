@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -99,6 +100,20 @@ void DropStaleRecords(const v1::GetMapResponse& map,
                           return node.address() == server.address;
                         });
   });
+}
+
+bool IsSlow(const ServerAnswer& server) {
+  return absl::IsDeadlineExceeded(server.status);
+}
+
+// A busy host can read some of a large cluster's responses in time, and so
+// miss enough others to report an outage.
+bool SuggestsBusyHost(const ClusterAnswers& answers) {
+  constexpr int kMajority = 3;
+  const auto slow = std::ranges::count_if(answers.servers, IsSlow);
+  if (!answers.map.has_value()) return slow > 0;
+  return answers.servers.size() > kv::kMostServersOfFullMesh &&
+         slow >= kMajority;
 }
 
 }  // namespace
@@ -389,13 +404,15 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
     answers.servers.push_back({line.address.ToString(), absl::OkStatus(), {}});
   }
   AskServers(each, question, &answers.servers, &answers.map);
-  if (retries_slow_servers_ && !answers.map.has_value() &&
-      std::any_of(answers.servers.begin(), answers.servers.end(),
-                  [](const ServerAnswer& server) {
-                    return absl::IsDeadlineExceeded(server.status);
-                  })) {
+  if (retries_slow_servers_ && SuggestsBusyHost(answers)) {
     each = kPerChange;
-    AskServers(each, question, &answers.servers, &answers.map);
+    std::vector<ServerAnswer> slow;
+    std::ranges::copy_if(answers.servers, std::back_inserter(slow), IsSlow);
+    AskServers(each, question, &slow, &answers.map);
+    auto next = slow.begin();
+    for (ServerAnswer& server : answers.servers) {
+      if (IsSlow(server)) server = std::move(*next++);
+    }
   }
   if (!answers.map.has_value()) {
     // All servers of the cluster file may have been replaced meanwhile.

@@ -150,8 +150,9 @@ class ClusterClient {
   // Call it before any other function.
   void UseDns(std::optional<kv::DnsName> name) { dns_ = std::move(name); }
 
-  // Makes Ask() try again, for up to kPerChange, if all servers were too slow:
-  // this host may be busy. Call it before any other function.
+  // Makes Ask() try again, for up to kPerChange, if all servers or several of a
+  // large cluster were too slow: this host may be busy. Call it before any
+  // other function.
   void RetrySlowServers() { retries_slow_servers_ = true; }
 
   // Ends the calls in flight, and later ones at once.

@@ -113,6 +113,9 @@ class FakeCluster::Node final : public v1::KeyValue::Service,
 
   grpc::Status GetStatus(grpc::ServerContext*, const v1::GetStatusRequest*,
                          v1::GetStatusResponse* response) override {
+    if (cluster_->StatusTimesOut(index_)) {
+      return {grpc::StatusCode::DEADLINE_EXCEEDED, "scripted"};
+    }
     *response = cluster_->StatusResponse(index_);
     return grpc::Status::OK;
   }
@@ -488,6 +491,16 @@ void FakeCluster::FinishRemovals() {
     for (kv::GroupInfo& group : map_.groups) std::erase(group.members, node.id);
     ++map_.epoch;
   }
+}
+
+void FakeCluster::TimeOutStatusAt(std::set<int> servers) {
+  const std::lock_guard lock(mutex_);
+  slow_status_ = std::move(servers);
+}
+
+bool FakeCluster::StatusTimesOut(int server) {
+  const std::lock_guard lock(mutex_);
+  return slow_status_.erase(server) > 0;
 }
 
 v1::GetStatusResponse FakeCluster::StatusResponse(int server) {

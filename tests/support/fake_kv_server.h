@@ -104,6 +104,8 @@ class FakeCluster {
   // What a server says of each of its groups: the leaders have committed 100.
   void SetApplied(int server, uint64_t applied);
   void SetHealthy(int server, bool healthy);
+  // The next request for the status of each of these servers times out.
+  void TimeOutStatusAt(std::set<int> servers);
   // What servers answer to StartServer; without, they have no supervisor.
   // Called without the lock.
   using Starter = std::function<grpc::Status(
@@ -150,6 +152,7 @@ class FakeCluster {
   // False: the stream is to be broken.
   bool Handle(int server, const v1::OperationBatch& batch,
               const std::shared_ptr<Stream>& stream);
+  bool StatusTimesOut(int server);
   v1::GetMapResponse MapResponse(int server);
   v1::GetStatusResponse StatusResponse(int server);
   grpc::Status Remove(int server, const v1::RemoveServerRequest& request,
@@ -168,6 +171,7 @@ class FakeCluster {
 
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   std::mutex mutex_;
+  std::set<int> slow_status_ ABSL_GUARDED_BY(mutex_);
   std::condition_variable seen_more_;
   kv::ClusterMap map_ ABSL_GUARDED_BY(mutex_);
   std::map<uint64_t, int> leaders_ ABSL_GUARDED_BY(mutex_);
