@@ -102,14 +102,16 @@ int ExecuteInSteps(kv739_client* client, const From* request, int timeout_ms,
 }  // namespace
 
 int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
-            kv::Result* result) {
+            kv::Result* result, ScanAhead* ahead) {
   const absl::Status valid = kv::Validate(request);
   *result =
       kv::Failure(kv::Code::kInvalidArgument, std::string(valid.message()));
   if (!valid.ok()) return Report(OutcomeOf(*result));
   std::shared_ptr<Client> own;
   if (const int code = Enter(handle, timeout_ms, true, &own)) return code;
-  const auto done = RunSync(own.get(), std::move(request), timeout_ms);
+  const auto done = ahead != nullptr && request.IsScan()
+                        ? ahead->Run(own.get(), request, timeout_ms)
+                        : RunSync(own.get(), std::move(request), timeout_ms);
   const int code = Collect(done.get(), nullptr);
   *result = std::move(done->result);
   return code;

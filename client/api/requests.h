@@ -2,6 +2,7 @@
 #ifndef KV739_CLIENT_API_REQUESTS_H_
 #define KV739_CLIENT_API_REQUESTS_H_
 
+#include "client/api/scan_ahead.h"
 #include "client/lib739kv.h"
 #include "kv/request/request.h"
 
@@ -23,8 +24,9 @@ int ReadRequest(const kv739_txn* from, kv::Request* request);
 
 // For the kv739 command, which needs no C structs: validates and runs any
 // request. Returns what the C call would, and always sets *result (execute.cc).
+// The pages of one scan may share `ahead`.
 int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
-            kv::Result* result);
+            kv::Result* result, ScanAhead* ahead = nullptr);
 // The same as kv739_client_execute_async.
 int Submit(kv739_client* handle, kv::Request request, int timeout_ms,
            kv739_callback done, void* context);

@@ -13,9 +13,11 @@ namespace kv739::command {
 // Sends the next request of the walk, and returns a code of lib739kv. `page`
 // gets the page that was read, if any.
 inline int AdvanceWalk(kv739_client* client, int timeout_ms, kv::KeyWalk* walk,
-                       kv::ScanPage* page = nullptr) {
+                       kv::ScanPage* page = nullptr,
+                       client::ScanAhead* ahead = nullptr) {
   kv::Result result;
-  const int code = client::Execute(client, walk->Next(), timeout_ms, &result);
+  const int code =
+      client::Execute(client, walk->Next(), timeout_ms, &result, ahead);
   if (!walk->Add(result)) return code;
   if (page != nullptr && result.page != nullptr)
     *page = std::move(*result.page);

@@ -101,10 +101,11 @@ int PrefixDeleter::Finish(kv::KeyWalk* walk, const char* activity) {
   const auto timeout_ms = static_cast<int>(
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
   ProgressLine progress(context_, /*wanted=*/true);
+  client::ScanAhead ahead;
   int code = KV739_OK;
   // Also checked after a failure: a pending signal would suppress the summary.
   while (!interrupt.Arrived() && code == KV739_OK && !walk->done()) {
-    code = AdvanceWalk(*client, timeout_ms, walk);
+    code = AdvanceWalk(*client, timeout_ms, walk, /*page=*/nullptr, &ahead);
     if (progress.Due()) progress.Show(activity + Count(walk->keys(), "key"));
   }
   progress.Clear();

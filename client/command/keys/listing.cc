@@ -98,9 +98,11 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
 
 int KeyPrinter::PrintPages(kv::KeyWalk* walk, AfterSlowPage after_slow) {
   const int timeout_ms = context_.options.timeout_ms;
+  client::ScanAhead ahead;
   while (!walk->done() && context_.io.out.good()) {
     kv::ScanPage page;
-    if (const int code = AdvanceWalk(client_, timeout_ms, walk, &page)) {
+    if (const int code =
+            AdvanceWalk(client_, timeout_ms, walk, &page, &ahead)) {
       return code;
     }
     const bool slow = kv::IsSlow(walk->method());
@@ -126,9 +128,11 @@ int KeyPrinter::PrintPrefixSorted(kv::KeyWalk* range) {
   if (code != KV739_OK || range->done() || !context_.io.out.good()) return code;
   std::deque<kv::ScanPage::Entry> rest;
   size_t bytes = 0;
+  client::ScanAhead ahead;
   for (kv::KeyWalk scan = ScanWalk(0); !scan.done();) {
     kv::ScanPage page;
-    code = AdvanceWalk(client_, context_.options.timeout_ms, &scan, &page);
+    code =
+        AdvanceWalk(client_, context_.options.timeout_ms, &scan, &page, &ahead);
     if (code != KV739_OK) return code;
     for (kv::ScanPage::Entry& entry : page.entries) {
       bytes += entry.key.size() + entry.value.size() + kSortBytesPerKey;

@@ -168,9 +168,11 @@ void Exporter::ScanCluster() {
   kv::KeyWalk walk(
       kv::KeyWalk::Kind::kList,
       WithLongKeys(kv::ScanPageRequest({.prefix = arguments_.prefix})));
+  client::ScanAhead ahead;
   while (!walk.done()) {
     kv::ScanPage page;
-    if (const int code = AdvanceWalk(*client, timeout_ms, &walk, &page)) {
+    if (const int code =
+            AdvanceWalk(*client, timeout_ms, &walk, &page, &ahead)) {
       failure_ = {ExitOf(code), kv739_last_error()};
       return;
     }

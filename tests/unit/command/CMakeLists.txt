@@ -5,7 +5,7 @@ kv739_tests(command_tests PREFIX command_
   TESTS text_test.cc line_test.cc arguments_test.cc help_test.cc member_test.cc status_test.cc survivors_test.cc
     backup_view_test.cc recover_test.cc zone_view_test.cc
     top_test.cc removal_test.cc candidates_test.cc move_test.cc group_test.cc cert_test.cc ${bench_tests}
-    records_test.cc transfer_test.cc backup_arguments_test.cc
+    records_test.cc transfer_test.cc backup_arguments_test.cc large_cluster_test.cc
   SUPPORT fake_cluster.cc
   SECOND status_test.cc ${bench_tests}
   COVERS client/command/ client/admin/report/ kv/text/

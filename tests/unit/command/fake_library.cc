@@ -109,7 +109,7 @@ std::shared_ptr<kv::ScanPage> ScanMap(const kv739_client& client,
 // Only scans, ranges without an upper bound, and transactions of deletes. One
 // with the key "k/unknown" has an unknown outcome.
 int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
-            kv::Result* result) {
+            kv::Result* result, ScanAhead* /*ahead*/) {
   *result = {};
   if (request.IsPaged()) {
     const std::string& start =

@@ -1,0 +1,45 @@
+// Reads ahead for one scan. A page ends at the first slot of another group, so
+// a large cluster has thousands, however few keys it holds. Once a whole run of
+// slots fits into a page, the first pages of the next runs are requested
+// concurrently.
+//
+// A page can have been read up to a second before its turn. Not thread-safe.
+#ifndef KV739_CLIENT_API_SCAN_AHEAD_H_
+#define KV739_CLIENT_API_SCAN_AHEAD_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+
+#include "kv/request/request.h"
+
+namespace kv739::client {
+
+class Client;
+class Operation;
+class SyncOperation;
+
+class ScanAhead {
+ public:
+  // Returns the finished operation for a page. The requests of one scan may
+  // differ only in their position and their limit of keys.
+  std::shared_ptr<Operation> Run(Client* client, const kv::Request& request,
+                                 int timeout_ms);
+
+ private:
+  struct Page {
+    std::shared_ptr<SyncOperation> operation;
+    int64_t outdated_at = 0;  // an Instant
+  };
+
+  // Null if the page has to be requested now.
+  std::shared_ptr<Operation> Take(const kv::ScanRequest& scan);
+  void RequestAhead(Client* client, kv::Request request, uint32_t next_slot,
+                    int timeout_ms);
+
+  std::map<uint32_t, Page> pages_;  // by first slot
+};
+
+}  // namespace kv739::client
+
+#endif  // KV739_CLIENT_API_SCAN_AHEAD_H_

@@ -1,0 +1,94 @@
+// Scans and the status of a cluster with many servers, all in this process.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <future>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "client/admin/cluster_client.h"
+#include "client/command/base/walk.h"
+#include "tests/support/fake_kv_server.h"
+
+namespace kv739::command {
+namespace {
+
+class LargeClusterTest : public ::testing::Test {
+ protected:
+  using Reaction = kv739::testing::Reaction;
+  static constexpr int kTimeoutMs = 60'000;
+
+  void SetUp() override {
+    for (int i = 0; i < 300; ++i) {
+      cluster_.SetValue(absl::StrCat("key", i), "v");
+      cluster_.SetValue(absl::StrCat("other", i), "v");
+    }
+    const kv739_options options = {sizeof(options), kTimeoutMs, 0, -1, 0};
+    ASSERT_EQ(kv739_open(cluster_.config_file().c_str(), &options, &client_),
+              KV739_OK);
+  }
+  void TearDown() override { kv739_close(client_); }
+
+  std::vector<std::string> List(uint64_t limit, bool reads_ahead) {
+    kv::KeyWalk walk(kv::KeyWalk::Kind::kList,
+                     kv::ScanPageRequest({.prefix = "key"}), limit);
+    client::ScanAhead ahead;
+    std::vector<std::string> keys;
+    while (!walk.done()) {
+      kv::ScanPage page;
+      if (AdvanceWalk(client_, kTimeoutMs, &walk, &page,
+                      reads_ahead ? &ahead : nullptr) != KV739_OK) {
+        ADD_FAILURE() << kv739_last_error();
+        break;
+      }
+      for (const auto& entry : page.entries) keys.push_back(entry.key);
+    }
+    return keys;
+  }
+
+  std::ptrdiff_t UnreachableServers() {
+    admin::ClusterClient client(*kv::ReadClusterFile(cluster_.config_file()));
+    client.RetrySlowServers();
+    return std::ranges::count_if(
+        client.Ask(absl::Milliseconds(kTimeoutMs)).servers,
+        [](const auto& server) { return !server.status.ok(); });
+  }
+
+  kv739::testing::FakeCluster cluster_{20};
+  kv739_client* client_ = nullptr;
+};
+
+TEST_F(LargeClusterTest, AScanHasManyPagesInFlight) {
+  const std::vector<std::string> expected = List(0, /*reads_ahead=*/false);
+  ASSERT_EQ(expected.size(), 300u);
+  const size_t before = cluster_.seen().size();
+  cluster_.SetScript([pages = 0](const auto& /*seen*/) mutable {
+    return Reaction{++pages > 5 ? Reaction::kHold : Reaction::kHonest, {}};
+  });
+  auto keys = std::async([this] { return List(0, /*reads_ahead=*/true); });
+  cluster_.AwaitSeen(before + 50);
+  cluster_.SetScript([](const auto& /*seen*/) { return Reaction{}; });
+  cluster_.Release();
+  EXPECT_EQ(keys.get(), expected);
+  EXPECT_LE(cluster_.seen().size(), 3 * before);
+}
+
+TEST_F(LargeClusterTest, ReadingAheadKeepsTheLimit) {
+  const std::vector<std::string> all = List(60, /*reads_ahead=*/false);
+  for (std::ptrdiff_t limit = 1; limit <= 30; ++limit) {
+    EXPECT_EQ(List(limit, /*reads_ahead=*/true),
+              std::vector(all.begin(), all.begin() + limit));
+  }
+}
+
+TEST_F(LargeClusterTest, SeveralSlowServersAreAskedAgain) {
+  cluster_.TimeOutStatusAt({3, 7, 11, 19});
+  EXPECT_EQ(UnreachableServers(), 0);
+  // One frozen server must not delay each status.
+  cluster_.TimeOutStatusAt({7});
+  EXPECT_EQ(UnreachableServers(), 1);
+}
+
+}  // namespace
+}  // namespace kv739::command
