@@ -1,5 +1,6 @@
 #include "client/api/scan_ahead.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/api/handle.h"
@@ -8,7 +9,6 @@
 namespace kv739::client {
 namespace {
 
-constexpr size_t kPagesAhead = 64;
 constexpr uint32_t kPageAheadBytes = 256 << 10;
 // The times to live in an older page would be too long.
 constexpr Instant kPageAheadLifetime = 1000 * kMillisecond;
@@ -22,7 +22,7 @@ std::shared_ptr<Operation> ScanAhead::Run(Client* client,
   if (done == nullptr) done = RunSync(client, kv::Request(request), timeout_ms);
   const kv::ScanPage* const page = done->result.page.get();
   if (done->result.ok() && page->more && page->next_from.empty() &&
-      request.scan->from.empty() && pages_.size() <= kPagesAhead / 2) {
+      request.scan->from.empty() && pages_.size() <= window_ / 2) {
     RequestAhead(client, request, page->next_slot, timeout_ms);
   }
   return done;
@@ -35,8 +35,12 @@ std::shared_ptr<Operation> ScanAhead::Take(const kv::ScanRequest& scan) {
   const auto& [operation, outdated_at] = entry.mapped();
   if (operation->finished() &&
       (Now() > outdated_at || !operation->result.ok())) {
+    // The others are as old, and rereading them one by one would be slow.
+    pages_.clear();
+    window_ = kFirstWindow;
     return nullptr;
   }
+  window_ = std::min(window_ + 1, kLastWindow);
   operation->Wait();
   const kv::Result& result = operation->result;
   if (result.ok() && result.page->entries.size() > scan.key_limit()) {
@@ -50,7 +54,7 @@ void ScanAhead::RequestAhead(Client* client, kv::Request request,
                              uint32_t next_slot, int timeout_ms) {
   const kv::ClusterMap map = client->KnownMap();
   for (uint32_t slot = next_slot;
-       slot < map.slots.size() && pages_.size() < kPagesAhead; ++slot) {
+       slot < map.slots.size() && pages_.size() < window_; ++slot) {
     const bool begins_run = slot > 0 && map.slots[slot] != map.slots[slot - 1];
     if (!begins_run || pages_.contains(slot)) continue;
     request.scan = std::make_shared<kv::ScanRequest>(*request.scan);

@@ -7,6 +7,7 @@
 #ifndef KV739_CLIENT_API_SCAN_AHEAD_H_
 #define KV739_CLIENT_API_SCAN_AHEAD_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -27,6 +28,9 @@ class ScanAhead {
                                  int timeout_ms);
 
  private:
+  static constexpr size_t kFirstWindow = 8;
+  static constexpr size_t kLastWindow = 64;
+
   struct Page {
     std::shared_ptr<SyncOperation> operation;
     int64_t outdated_at = 0;  // an Instant
@@ -38,6 +42,7 @@ class ScanAhead {
                     int timeout_ms);
 
   std::map<uint32_t, Page> pages_;  // by first slot
+  size_t window_ = kFirstWindow;    // grows while pages are used in time
 };
 
 }  // namespace kv739::client
