@@ -19,6 +19,7 @@
 #include "absl/synchronization/mutex.h"
 #include "kv/base/types.h"
 #include "server/base/durable_file.h"
+#include "server/base/first_level.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
 
@@ -320,7 +321,7 @@ class PosixDataDirectory : public DataDirectory {
   }
 
   absl::Status OpenVouched() {
-    if (const absl::MutexLock lock(&mutex_); level_ > 0)
+    if (const absl::MutexLock lock(&mutex_); AllServersHaveRun(level_))
       return absl::OkStatus();  // it is no longer needed
     const auto text = ReadWholeFile(File(kVouched), kMaxPeersBytes);
     if (absl::IsNotFound(text.status())) return absl::OkStatus();

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "kv/base/plural.h"
 #include "raft/planted.h"
+#include "server/base/first_level.h"
 #include "server/base/identity_file.h"
 
 namespace kv739::server {
@@ -230,9 +231,8 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
       return IsRunning(other) &&
              KnowsEarlierDisk(*other.reply, known->id, reserved);
     });
-    // The level rises only while all servers are connected to group 0.
     const bool all_have_run =
-        IsSparse(*start.map) && start.map->feature_level > 0;
+        IsSparse(*start.map) && AllServersHaveRun(start.map->feature_level);
     if (met || all_have_run || in_file == nullptr || known->id != in_file->id ||
         HasUnlistedServers(*start.map, own)) {
       start.kind = FirstStart::Kind::kJoin;

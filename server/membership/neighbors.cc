@@ -8,6 +8,7 @@
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
+#include "server/base/first_level.h"
 
 namespace kv739::server {
 namespace {
@@ -56,7 +57,8 @@ void Neighbors::ReadMap() {
       static_cast<size_t>(absl::c_count_if(map.nodes, [](const auto& node) {
         return node.state != kv::NodeState::kLeft;
       }));
-  const bool is_new = options_.all_starting && map.feature_level == 0 &&
+  const bool is_new = options_.all_starting &&
+                      !AllServersHaveRun(map.feature_level) &&
                       now_ms_ < kNewClusterMs;
   const bool has_rosters = map.feature_level >= kv::kNeighborLevel;
   const bool sparse =
@@ -103,7 +105,9 @@ void Neighbors::Tick(uint64_t now) {
   {
     const std::lock_guard lock(mutex_);
     now_ms_ = now * options_.tick_ms;
-    if (map_ == nullptr || (map_->feature_level == 0 && !all_)) ReadMap();
+    if (map_ == nullptr || (!AllServersHaveRun(map_->feature_level) && !all_)) {
+      ReadMap();
+    }
     const auto connected = [this](raft::NodeId id) {
       return transport_->Connected(id);
     };

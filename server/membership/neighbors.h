@@ -42,7 +42,7 @@ class Neighbors {
   static constexpr size_t kMaxHeldBytes = 2 * kMaxNodeMessageBytes;
   // Starts and most changes of members end sooner, and need no spare.
   static constexpr uint64_t kSparesAfterMs = 3'000;
-  // A cluster that stays at feature level 0 for longer is not new.
+  // A cluster that keeps its first feature level for longer is not new.
   static constexpr uint64_t kNewClusterMs = 60'000;
   // Changes are sent at once. This repairs a roster after a lost message.
   static constexpr uint64_t kWholeRosterMs = 60'000;

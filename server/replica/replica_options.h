@@ -52,8 +52,8 @@ struct HostOptions {
   int loops = 1;
   // In a larger cluster, servers connect only to their neighbors.
   size_t full_mesh_servers = kv::kMostServersOfFullMesh;
-  // All servers of a new cluster are starting, so feature level 0 will not
-  // last.
+  // All servers of a new cluster are starting, so its feature level will rise
+  // soon.
   bool all_starting = true;
   // Requests and messages that may wait in one loop's inbox; beyond it
   // requests are answered kOverloaded and messages dropped.

@@ -162,6 +162,13 @@ TEST_F(FirstStartsTest, ADirectoryOfAnotherLifeIsNamedAsThat) {
   })) << cluster().LogTails();
 }
 
+TEST_F(FirstStartsTest, ALargeClusterStartsWithHashTags) {
+  ASSERT_NO_FATAL_FAILURE(StartClusterWith(
+      {.servers = 16, .hash_tags = true, .failed = ProgramFailed}));
+  EXPECT_TRUE(OpenClient()->Put("k", "1").ok());
+  EXPECT_EQ(cluster().NewestMap()->nodes_size(), 16);
+}
+
 // The survivors were never connected to the servers of group 1.
 TEST_F(FirstStartsTest, AGroupThatLostItsDisksWithGroupZeroDoesNotStartEmpty) {
   ASSERT_NO_FATAL_FAILURE(

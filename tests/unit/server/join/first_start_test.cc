@@ -115,6 +115,12 @@ TEST_F(LargeFirstStartTest, ARaisedFeatureLevelShowsThatItHasRun) {
   EXPECT_EQ(KindOf("rrrrrnnnnrrrrrrrrrr"), Kind::kJoin);
 }
 
+TEST_F(LargeFirstStartTest, TheLevelOfHashTagsDoesNotShowThatItHasRun) {
+  ours_ = theirs_ = "hash_tags=on\n" + ours_;
+  cluster_ = Map(ours_);
+  EXPECT_EQ(KindOf("nnnnnnnnnnnnnnnnnnr"), Kind::kBegin);
+}
+
 TEST_F(FirstStartTest, SparesThatAreLateHoldNobodyUp) {
   ours_ = theirs_ = absl::StrCat(kFive, "h:6\nh:7\n");
   cluster_ = Map(ours_);

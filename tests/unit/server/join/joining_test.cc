@@ -340,9 +340,19 @@ TEST_F(HundredServersTest, ADirectoryReplacedBetweenTheRoundsIsNotVouchedFor) {
   EXPECT_FALSE(known.contains(cluster_.FindNode(At("h:50"))->id));
 }
 
+class VouchedStartTest : public HundredServersTest,
+                         public ::testing::WithParamInterface<bool> {
+ protected:
+  VouchedStartTest() {
+    config_.cluster.hash_tags = GetParam();
+    cluster_ = kv::InitialClusterMap(config_.cluster);
+  }
+};
+INSTANTIATE_TEST_SUITE_P(HashTags, VouchedStartTest, ::testing::Bool());
+
 // h:100 has never connected to h:50, and is the only server that still has
 // data.
-TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
+TEST_P(VouchedStartTest, AnyServerRecognizesALostDisk) {
   const auto map = std::make_shared<const kv::ClusterMap>(cluster_);
   const uint64_t interrupted =
       *(*DataDirectory::Open(temp_.Sub("interrupted")))->ReserveIncarnation();
@@ -355,6 +365,7 @@ TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
                     {map->FindNode(At("h:50"))->id, interrupted}}};
   };
   ASSERT_TRUE(Start().all_starting);
+  ASSERT_TRUE(Begin()->directory->KeepLevel(map->feature_level).ok());
   const auto survivor = Begin();
   ASSERT_TRUE(survivor.ok()) << survivor.status();
   const MapHolder maps(map);
@@ -384,13 +395,13 @@ TEST_F(HundredServersTest, AnyServerRecognizesALostDiskAfterAVouchedStart) {
   EXPECT_TRUE(Begin()->joining);
 }
 
-TEST_F(JoiningTest, ACorruptVouchedFilePreventsAStartOnlyAtLevelZero) {
+TEST_F(JoiningTest, ACorruptVouchedFilePreventsAStartUntilAllServersHaveRun) {
   Start();
   const std::string path = config_.data_dir + "/vouched";
   WriteText(path, "kv739 pee");
   EXPECT_THAT(Fail(kExitDirectory), HasSubstr(path));
   std::filesystem::remove(path);
-  ASSERT_TRUE(Begin()->directory->KeepLevel(1).ok());
+  ASSERT_TRUE(Begin()->directory->KeepLevel(kv::kGenerationLevel).ok());
   WriteText(path, "kv739 pee");
   EXPECT_TRUE(Begin().ok());
 }

@@ -87,10 +87,12 @@ TEST(Neighbors, TheirNumberDoesNotGrowWithTheCluster) {
 TEST(Neighbors, SmallClustersAndEarlierReleasesConnectAllServers) {
   EXPECT_EQ(Member(MapOfServers(15), 2).wires.wanted, std::nullopt);
   EXPECT_EQ(Member(MapOfServers(100, 9), 2).wires.wanted, std::nullopt);
-  Member first(MapOfServers(100, 0), 2);
-  EXPECT_THAT(first.wires.wanted, Optional(SizeIs(9))) << "it may be new";
-  first.neighbors.Tick(Neighbors::kNewClusterMs);
-  EXPECT_EQ(first.wires.wanted, std::nullopt);
+  for (const uint32_t level : {0, 1}) {  // 1: with hash tags
+    Member first(MapOfServers(100, level), 2);
+    EXPECT_THAT(first.wires.wanted, Optional(SizeIs(9))) << "it may be new";
+    first.neighbors.Tick(Neighbors::kNewClusterMs);
+    EXPECT_EQ(first.wires.wanted, std::nullopt);
+  }
 }
 
 TEST(Neighbors, AllServersConnectWhileOneMayNeverHaveRun) {
