@@ -8,6 +8,7 @@
 #include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
 #include "client/command/base/walk.h"
+#include "client/command/keys/prefix_deletion.h"
 #include "client/command/transfer/transfer.h"
 
 namespace kv739::command {
@@ -22,7 +23,10 @@ class PrefixDeleter {
 
  private:
   // These return an exit code, and have reported any failure.
-  int Finish(kv::KeyWalk* walk, const char* activity);
+  template <typename Walk>
+  int Finish(Walk* walk, const char* activity);
+  template <typename Walk>
+  int Delete(Walk walk);
   int DeleteKeys();
 
   kv::Request FirstPage() const;
@@ -94,7 +98,8 @@ bool PrefixDeleter::Confirmed(const std::string& keys) const {
   return all ? answer == "all" : answer == "y" || answer == "yes";
 }
 
-int PrefixDeleter::Finish(kv::KeyWalk* walk, const char* activity) {
+template <typename Walk>
+int PrefixDeleter::Finish(Walk* walk, const char* activity) {
   Interrupt interrupt;
   const absl::StatusOr<kv739_client*> client = context_.Data();
   if (!client.ok()) return context_.FailUsage(client.status());
@@ -120,7 +125,13 @@ int PrefixDeleter::Finish(kv::KeyWalk* walk, const char* activity) {
 }
 
 int PrefixDeleter::DeleteKeys() {
-  kv::KeyWalk walk(kv::KeyWalk::Kind::kDelete, FirstPage());
+  return arguments_.range
+             ? Delete(kv::KeyWalk(kv::KeyWalk::Kind::kDelete, FirstPage()))
+             : Delete(PrefixDeletion(WithLongKeys(FirstPage())));
+}
+
+template <typename Walk>
+int PrefixDeleter::Delete(Walk walk) {
   const int exit = Finish(&walk, "deleting: ");
   const uint64_t deleted = walk.keys();
   const uint64_t unknown = walk.unknown();

@@ -262,7 +262,8 @@ TEST(Data, DeleteByPrefixNeedsYesWithoutATerminal) {
 
 TEST(Data, DeleteByPrefixReportsHowFarItCame) {
   const Ran ran = Batch(
-      "put k/a 1\nput k/b 1\nput k/c 1\nput k/unknown 1\nput k/z 1\n"
+      "put k/a 1\nput k/batch-with-most-bytes 1\n"
+      "put k/c 1\nput k/unknown 1\nput k/z 1\n"
       "del --prefix k/ -y\nscan -k\n");
   EXPECT_EQ(ran.exit, kUnknown);
   EXPECT_THAT(ran.err, HasSubstr("deleted 2 keys with the prefix 'k/', and "

@@ -95,6 +95,7 @@ std::shared_ptr<kv::ScanPage> ScanMap(const kv739_client& client,
     entry.key = it->first;
     entry.value = scan.keys_only ? "" : it->second.first;
     entry.version = it->second.second;
+    page->group = raft::GroupId(entry.version);  // another one for each page
   }
   page->more = it != client.values.end();
   if (page->more) {
