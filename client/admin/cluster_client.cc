@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <iterator>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -406,12 +405,22 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
   AskServers(each, question, &answers.servers, &answers.map);
   if (retries_slow_servers_ && SuggestsBusyHost(answers)) {
     each = kPerChange;
-    std::vector<ServerAnswer> slow;
-    std::ranges::copy_if(answers.servers, std::back_inserter(slow), IsSlow);
-    AskServers(each, question, &slow, &answers.map);
-    auto next = slow.begin();
-    for (ServerAnswer& server : answers.servers) {
-      if (IsSlow(server)) server = std::move(*next++);
+    std::vector<size_t> slow;
+    std::vector<size_t> responsive;
+    for (size_t i = 0; i < answers.servers.size(); ++i) {
+      if (IsSlow(answers.servers[i])) slow.push_back(i);
+      if (answers.servers[i].status.ok()) responsive.push_back(i);
+    }
+    // Groups may elect leaders during the wait for the slow servers.
+    for (const std::vector<size_t>& indexes : {slow, responsive}) {
+      std::vector<ServerAnswer> again;
+      again.reserve(indexes.size());
+      for (const size_t i : indexes) {
+        again.push_back({answers.servers[i].address, absl::OkStatus(), {}});
+      }
+      AskServers(each, question, &again, &answers.map);
+      auto next = again.begin();
+      for (const size_t i : indexes) answers.servers[i] = std::move(*next++);
     }
   }
   if (!answers.map.has_value()) {

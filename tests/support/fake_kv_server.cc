@@ -498,8 +498,14 @@ void FakeCluster::TimeOutStatusAt(std::set<int> servers) {
   slow_status_ = std::move(servers);
 }
 
+std::vector<int> FakeCluster::status_requests() {
+  const std::lock_guard lock(mutex_);
+  return status_requests_;
+}
+
 bool FakeCluster::StatusTimesOut(int server) {
   const std::lock_guard lock(mutex_);
+  status_requests_.push_back(server);
   return slow_status_.erase(server) > 0;
 }
 

@@ -106,6 +106,8 @@ class FakeCluster {
   void SetHealthy(int server, bool healthy);
   // The next request for the status of each of these servers times out.
   void TimeOutStatusAt(std::set<int> servers);
+  // The servers that were asked for their status, in order.
+  std::vector<int> status_requests();
   // What servers answer to StartServer; without, they have no supervisor.
   // Called without the lock.
   using Starter = std::function<grpc::Status(
@@ -172,6 +174,7 @@ class FakeCluster {
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   std::mutex mutex_;
   std::set<int> slow_status_ ABSL_GUARDED_BY(mutex_);
+  std::vector<int> status_requests_ ABSL_GUARDED_BY(mutex_);
   std::condition_variable seen_more_;
   kv::ClusterMap map_ ABSL_GUARDED_BY(mutex_);
   std::map<uint64_t, int> leaders_ ABSL_GUARDED_BY(mutex_);

@@ -92,6 +92,15 @@ TEST_F(LargeClusterTest, SeveralSlowServersAreAskedAgain) {
   EXPECT_EQ(UnreachableServers(), 1);
 }
 
+TEST_F(LargeClusterTest, TheOtherServersAreAskedAgainAfterTheSlowOnes) {
+  cluster_.TimeOutStatusAt({3, 7, 11});
+  EXPECT_EQ(UnreachableServers(), 0);
+  const std::vector<int> asked = cluster_.status_requests();
+  ASSERT_EQ(asked.size(), 40u);
+  EXPECT_THAT(std::vector(asked.begin() + 20, asked.begin() + 23),
+              ::testing::UnorderedElementsAre(3, 7, 11));
+}
+
 // Deletes one key in each slot of four groups, and counts the transactions.
 int TransactionsToDelete(size_t key_bytes) {
   int transactions = 0;
