@@ -146,7 +146,11 @@ void ShowBalance(const Context& context, const ClusterView& view) {
                  {"groups", Json::array()}};
     for (const GroupView& group : view.groups) {
       json["groups"].push_back(
-          {{"id", group.id}, {"state", group.state}, {"slots", group.slots}});
+          {{"id", group.id},
+           {"state", group.state},
+           {"slots", group.slots},
+           {"leader",
+            group.leader.empty() ? Json(nullptr) : Json(group.leader)}});
     }
     context.Print(json);
     return;
@@ -165,8 +169,10 @@ void ShowBalance(const Context& context, const ClusterView& view) {
                {"SLOTS", Align::kRight},
                {"SHARE", Align::kRight}});
   for (const GroupView& group : view.groups) {
+    const bool is_down = group.state == "serving" && group.leader.empty();
     table.Add(
-        {absl::StrCat(group.id), group.state, absl::StrCat(group.slots),
+        {absl::StrCat(group.id), is_down ? "no leader" : group.state,
+         absl::StrCat(group.slots),
          absl::StrFormat("%.1f %%", 100.0 * group.slots / kv::kSlotCount)});
   }
   context.io.out << table.Format(context.UseColor()) << std::flush;

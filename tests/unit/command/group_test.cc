@@ -43,6 +43,17 @@ TEST_F(GroupTest, ADryRunShowsWhatWouldMoveAndMovesNothing) {
   EXPECT_TRUE(cluster_.map().moves.empty());
 }
 
+TEST_F(GroupTest, AGroupWithoutALeaderIsNotShownAsServing) {
+  for (int server = 5; server < 10; ++server) cluster_.Stop(server);
+  const std::string text = Kv739({"rebalance", "status"}).out;
+  EXPECT_THAT(text, HasSubstr("0  serving"));
+  EXPECT_THAT(text, HasSubstr("1  no leader"));
+  const json groups =
+      json::parse(Kv739({"rebalance", "status", "--json"}).out)["groups"];
+  EXPECT_EQ(groups[0]["leader"], cluster_.address(0));
+  EXPECT_EQ(groups[1].at("leader"), nullptr);
+}
+
 TEST_F(GroupTest, WithoutTheLevelItSaysWhatIsMissing) {
   kv::ClusterMap map = cluster_.map();
   map.feature_level = 0;
