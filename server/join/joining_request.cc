@@ -74,6 +74,14 @@ bool IsRefusal(const absl::Status& status) {
          absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
 }
 
+std::string WhyNotJoined(const kv::Address& asked, const absl::Status& status) {
+  if (status.ok()) return asked.ToString() + " is not the leader of group 0";
+  if (absl::IsUnimplemented(status)) {
+    return asked.ToString() + " is itself waiting to start or join";
+  }
+  return std::string(status.message());  // it begins with the address
+}
+
 }  // namespace
 
 absl::Status Join(const MembershipConfig& config,
@@ -128,10 +136,7 @@ absl::Status Join(const MembershipConfig& config,
                       kExitFailure);
     }
     if (answer.ok()) candidates.Hint(answer->leader);
-    const std::string why =
-        answer.ok()
-            ? absl::StrCat(to.ToString(), " is not the leader of group 0")
-            : absl::StrCat(to.ToString(), ": ", answer.status().message());
+    const std::string why = WhyNotJoined(to, answer.status());
     const absl::Time now = MonotonicTime();
     if (now >= end) {
       return WithExit(absl::UnavailableError(absl::StrCat(

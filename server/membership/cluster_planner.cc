@@ -66,7 +66,8 @@ std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
     alone_.clear();
   }
   if (view.map.feature_level < 1) {
-    Say(PlannerState::kOff, "balancing starts after all servers are upgraded");
+    Say(PlannerState::kOff,
+        "balancing starts once all servers are running and upgraded");
     return std::nullopt;
   }
   Remember(view);

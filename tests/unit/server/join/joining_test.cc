@@ -645,6 +645,9 @@ TEST_F(JoiningTest, JoiningEndsWithWhatTheOthersRefuse) {
   status = Join(config_, questions_, made->directory.get(), &*made);
   EXPECT_TRUE(absl::IsUnavailable(status));
   EXPECT_THAT(std::string(status.message()), HasSubstr("not now"));
+  refusal_ = absl::UnimplementedError("");
+  status = Join(config_, questions_, made->directory.get(), &*made);
+  EXPECT_THAT(std::string(status.message()), HasSubstr("is itself waiting"));
 }
 
 // An operator may have to put other disks back first.
