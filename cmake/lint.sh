@@ -4,7 +4,7 @@
 readonly FIRST_RELEASE=e6fc709
 # CI checks the C and C++ files that have changed since this commit. Move it only to a
 # commit on which `./run lint --all` has passed.
-readonly LINT_BASELINE=0d91ef89
+readonly LINT_BASELINE=ba6e3314
 
 # check_sources tidy|gcc FILE...
 check_sources() {
