@@ -49,7 +49,7 @@ set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS "fa
   FIXTURES_REQUIRED grow)
 
 add_test(NAME soak COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak/soak.py --build ${PROJECT_BINARY_DIR})
-set_tests_properties(soak PROPERTIES LABELS "fault;long" TIMEOUT 2400 SKIP_RETURN_CODE 77 ENVIRONMENT
+set_tests_properties(soak PROPERTIES LABELS "fault;long" TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
   "PYTHONDONTWRITEBYTECODE=1;PYTHONPATH=${PROJECT_SOURCE_DIR}/client/python;LD_LIBRARY_PATH=${PROJECT_BINARY_DIR}/client")
 
 add_subdirectory(model)

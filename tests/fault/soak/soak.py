@@ -21,6 +21,7 @@ from small_servers import SmallServers
 MEMORY_MIB = 256
 DISK_MIB = 2048
 REPORTED_FREE_MIB = 64
+FILL_TIMEOUT_S = DISK_MIB // 2  # servers may slow large writes to 2 MB/s
 FULL_SECONDS = 60
 MAX_P99_MS = 100
 
@@ -41,7 +42,7 @@ class Soak:
             cluster.callback(worker.kill)
         self.client = cluster.enter_context(kv739.connect(config, timeout=10))
 
-    def wait_for(self, what, condition):
+    def wait_for(self, what, condition, timeout_s=300):
         def checked():
             for server in self.cluster.servers.values():
                 server.check_running()
@@ -52,7 +53,7 @@ class Soak:
                     print(self.cluster.describe_disks(), flush=True)
             self.peak_mib = max(self.peak_mib, self.cluster.memory_mib())
             return condition()
-        fixture.wait_for(what, checked, 300)
+        fixture.wait_for(what, checked, timeout_s)
 
     def fill(self, numbers, full, stop):
         while not stop.is_set():
@@ -68,7 +69,7 @@ class Soak:
                    for _ in range(4)]
         for writer in writers:
             writer.start()
-        self.wait_for("full disks", full.is_set)
+        self.wait_for("full disks", full.is_set, FILL_TIMEOUT_S)
         renewals = self.successes[workloads.renewals]
         least, end = renewals.value + 2, time.monotonic() + FULL_SECONDS
         self.wait_for("renewals", lambda: renewals.value >= least and time.monotonic() > end)
