@@ -117,6 +117,26 @@ int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
   return code;
 }
 
+PendingRequest Begin(kv739_client* handle, kv::Request request,
+                     int timeout_ms) {
+  std::shared_ptr<Client> own;
+  const auto operation = std::make_shared<SyncOperation>(kv::Request(request));
+  if (!kv::Validate(request).ok() ||
+      Enter(handle, timeout_ms, true, &own) != KV739_OK ||
+      Start(own.get(), operation, timeout_ms) != KV739_OK) {
+    // Nothing was sent. The error is reported in its turn.
+    return [=, request = std::move(request)](kv::Result* result) {
+      return Execute(handle, request, timeout_ms, result);
+    };
+  }
+  return [operation](kv::Result* result) {
+    operation->Wait();
+    const int code = Collect(operation.get(), nullptr);
+    *result = std::move(operation->result);
+    return code;
+  };
+}
+
 int Submit(kv739_client* handle, kv::Request request, int timeout_ms,
            kv739_callback done, void* context) {
   return ExecuteAsync(handle, &request, timeout_ms, done, context);

@@ -2,6 +2,8 @@
 #ifndef KV739_CLIENT_API_REQUESTS_H_
 #define KV739_CLIENT_API_REQUESTS_H_
 
+#include <functional>
+
 #include "client/api/scan_ahead.h"
 #include "client/lib739kv.h"
 #include "kv/request/request.h"
@@ -27,6 +29,10 @@ int ReadRequest(const kv739_txn* from, kv::Request* request);
 // The pages of one scan may share `ahead`.
 int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
             kv::Result* result, ScanAhead* ahead = nullptr);
+// Execute() in two steps. Call the returned function once, to wait for the
+// result.
+using PendingRequest = std::function<int(kv::Result*)>;
+PendingRequest Begin(kv739_client* handle, kv::Request request, int timeout_ms);
 // The same as kv739_client_execute_async.
 int Submit(kv739_client* handle, kv::Request request, int timeout_ms,
            kv739_callback done, void* context);

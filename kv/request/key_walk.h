@@ -18,14 +18,24 @@
 
 namespace kv739::kv {
 
+// The pages of one walk that may be deleted concurrently.
+inline constexpr size_t kMaxDeletionsInFlight = 64;
+
 // Deletes a queue of keys in transactions, which return no values. A cluster
 // that is too old for transactions gets one delete at a time.
+//
+// Queue only one page: servers read the values that they delete, and only the
+// end of a page bounds their size.
 class KeyDeletion {
  public:
   void Push(std::string key) { queue_.push_back(std::move(key)); }
   const std::deque<std::string>& queue() const { return queue_; }
-  // More keys would not fit into Next().
-  bool full() const { return queue_.size() >= max_keys_; }
+  // For another page. It keeps what this one has learned about the cluster.
+  KeyDeletion WithoutKeys() const {
+    KeyDeletion next;
+    next.max_keys_ = max_keys_;
+    return next;
+  }
 
   // Unless the queue is empty.
   Request Next() const;

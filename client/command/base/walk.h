@@ -12,10 +12,9 @@ namespace kv739::command {
 
 // Sends the next request of the walk, and returns a code of lib739kv. `page`
 // gets the page that was read, if any.
-template <typename Walk>
-int AdvanceWalk(kv739_client* client, int timeout_ms, Walk* walk,
-                kv::ScanPage* page = nullptr,
-                client::ScanAhead* ahead = nullptr) {
+inline int AdvanceWalk(kv739_client* client, int timeout_ms, kv::KeyWalk* walk,
+                       kv::ScanPage* page = nullptr,
+                       client::ScanAhead* ahead = nullptr) {
   kv::Result result;
   const int code =
       client::Execute(client, walk->Next(), timeout_ms, &result, ahead);
@@ -26,8 +25,7 @@ int AdvanceWalk(kv739_client* client, int timeout_ms, Walk* walk,
 }
 
 // Why the count or deletion `walk` has failed with `code`.
-template <typename Walk>
-std::string WalkError(const Walk& walk, int code) {
+inline std::string WalkError(const kv::KeyWalk& walk, int code) {
   std::string error = kv739_last_error();
   if (code == KV739_E_TIMEOUT && walk.Next().IsRange()) {
     error +=

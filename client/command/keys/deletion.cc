@@ -14,6 +14,20 @@
 namespace kv739::command {
 namespace {
 
+int AdvanceDeleter(kv739_client* client, int timeout_ms, kv::KeyWalk* walk,
+                   client::ScanAhead* ahead, std::string* error) {
+  const int code =
+      AdvanceWalk(client, timeout_ms, walk, /*page=*/nullptr, ahead);
+  if (code != KV739_OK) *error = WalkError(*walk, code);
+  return code;
+}
+int AdvanceDeleter(kv739_client* client, int timeout_ms, PrefixDeletion* walk,
+                   client::ScanAhead* ahead, std::string* error) {
+  const int code = walk->Advance(client, timeout_ms, ahead);
+  if (code != KV739_OK) *error = kv739_last_error();
+  return code;
+}
+
 class PrefixDeleter {
  public:
   PrefixDeleter(Context* context, const DeletePrefixArguments& arguments)
@@ -108,16 +122,18 @@ int PrefixDeleter::Finish(Walk* walk, const char* activity) {
   ProgressLine progress(context_, /*wanted=*/true);
   client::ScanAhead ahead;
   int code = KV739_OK;
-  // Also checked after a failure: a pending signal would suppress the summary.
+  std::string error;
   while (!interrupt.Arrived() && code == KV739_OK && !walk->done()) {
-    code = AdvanceWalk(*client, timeout_ms, walk, /*page=*/nullptr, &ahead);
+    code = AdvanceDeleter(*client, timeout_ms, walk, &ahead, &error);
     if (progress.Due()) progress.Show(activity + Count(walk->keys(), "key"));
   }
+  if constexpr (requires { walk->AwaitAll(); }) walk->AwaitAll();
+  interrupt.Arrived();  // a pending signal would suppress the summary
   progress.Clear();
   if (code != KV739_OK) {
-    // The error is about one request; earlier ones may have deleted keys.
-    const char* scope = walk->keys() > 0 ? "the last request failed: " : "";
-    return context_.Fail(ExitOf(code), scope + WalkError(*walk, code));
+    // The error is about one request; others may have deleted keys.
+    const char* scope = walk->keys() > 0 ? "one request failed: " : "";
+    return context_.Fail(ExitOf(code), scope + error);
   }
   if (interrupt.signal() == 0) return kOk;
   context_.io.err << "kv739: interrupted" << std::endl;

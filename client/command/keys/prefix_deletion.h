@@ -1,17 +1,15 @@
-// Deletes the keys of a scan, with the interface of kv::KeyWalk. A large
-// cluster has thousands of pages with few keys each, so it collects the keys of
-// many pages, and deletes those of one group together. Not thread-safe.
+// Deletes the keys of a scan, one transaction for each page. A large cluster
+// has thousands of pages, so many of them are in flight. Not thread-safe.
 #ifndef KV739_CLIENT_COMMAND_KEYS_PREFIX_DELETION_H_
 #define KV739_CLIENT_COMMAND_KEYS_PREFIX_DELETION_H_
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
-#include <map>
-#include <string>
+#include <deque>
 #include <utility>
-#include <vector>
 
-#include "kv/request/key_walk.h"
+#include "client/command/base/walk.h"
 
 namespace kv739::command {
 
@@ -20,60 +18,60 @@ class PrefixDeletion {
   explicit PrefixDeletion(kv::Request first)
       : scan_(kv::KeyWalk::Kind::kCount, std::move(first)) {}
 
-  bool done() const { return scan_.done() && !deleting(); }
-  kv::Request Next() const {
-    return deleting() ? deletion_.Next() : scan_.Next();
-  }
-  bool Add(const kv::Result& result) {
-    if (deleting()) {
-      if (!deletion_.Add(result)) return false;
+  bool done() const { return scan_.done() && pages_.empty(); }
+
+  // Waits for one request, and returns a code of lib739kv.
+  int Advance(kv739_client* client, int timeout_ms, client::ScanAhead* ahead) {
+    kv::KeyDeletion deletion = last_.WithoutKeys();
+    int code = KV739_OK;
+    if (scan_.done() || pages_.size() >= window_) {
+      code = AwaitOldest();
+      deletion = last_;  // it may need another request
+      window_ = std::min(window_ + 1, kv::kMaxDeletionsInFlight);
     } else {
-      if (!scan_.Add(result)) return false;
-      Collect(*result.page);
+      kv::ScanPage page;
+      code = AdvanceWalk(client, timeout_ms, &scan_, &page, ahead);
+      for (auto& entry : page.entries) deletion.Push(std::move(entry.key));
     }
-    if (!deleting() && !batches_.empty() &&
-        (scan_.done() || bytes_ >= kv::kMaxScanBytes)) {
-      DeleteLargestBatch();
+    if (code == KV739_OK && !deletion.queue().empty()) {
+      pages_.push_back({client::Begin(client, deletion.Next(), timeout_ms),
+                        std::move(deletion)});
     }
-    return true;
+    return code;
   }
 
-  uint64_t keys() const { return deletion_.deleted(); }
-  uint64_t unknown() const { return deletion_.unknown(); }
+  // After a failure or an interruption, this completes the counts.
+  void AwaitAll() {
+    while (!pages_.empty()) AwaitOldest();
+  }
+
+  uint64_t keys() const { return deleted_; }
+  uint64_t unknown() const { return unknown_; }
 
  private:
-  struct Batch {
-    std::vector<std::string> keys;
-    uint64_t bytes = 0;
+  struct Page {
+    client::PendingRequest request;
+    kv::KeyDeletion deletion;
   };
 
-  bool deleting() const { return !deletion_.queue().empty(); }
-
-  void Collect(const kv::ScanPage& page) {
-    for (const kv::ScanPage::Entry& entry : page.entries) {
-      Batch& batch = batches_[page.group];
-      batch.keys.push_back(entry.key);
-      batch.bytes += entry.bytes();
-      bytes_ += entry.bytes();
-    }
-  }
-
-  void DeleteLargestBatch() {
-    const auto largest = std::ranges::max_element(
-        batches_, {}, [](const auto& batch) { return batch.second.bytes; });
-    for (std::string& key : largest->second.keys) {
-      deletion_.Push(std::move(key));
-    }
-    bytes_ -= largest->second.bytes;
-    batches_.erase(largest);
+  int AwaitOldest() {
+    kv::Result result;
+    const int code = pages_.front().request(&result);
+    last_ = std::move(pages_.front().deletion);
+    pages_.pop_front();
+    const uint64_t before = last_.deleted();
+    const bool succeeded = last_.Add(result);
+    deleted_ += last_.deleted() - before;
+    unknown_ += last_.unknown();
+    return succeeded ? KV739_OK : code;
   }
 
   kv::KeyWalk scan_;
-  kv::KeyDeletion deletion_;
-  std::map<raft::GroupId, Batch> batches_;
-  // Of all batches. Below that of two pages, so that any batch fits into a
-  // transaction.
-  uint64_t bytes_ = 0;
+  std::deque<Page> pages_;  // in flight
+  size_t window_ = 1;
+  kv::KeyDeletion last_;  // of the last result
+  uint64_t deleted_ = 0;
+  uint64_t unknown_ = 0;
 };
 
 }  // namespace kv739::command

@@ -260,15 +260,17 @@ TEST(Data, DeleteByPrefixNeedsYesWithoutATerminal) {
   EXPECT_EQ(run("del --prefix none -y").exit, kOk);
 }
 
+// Each page of two keys is one transaction. When the second fails, the third is
+// in flight.
 TEST(Data, DeleteByPrefixReportsHowFarItCame) {
   const Ran ran = Batch(
-      "put k/a 1\nput k/batch-with-most-bytes 1\n"
-      "put k/c 1\nput k/unknown 1\nput k/z 1\n"
+      "put k/a 1\nput k/b 1\nput k/c 1\nput k/unknown 1\n"
+      "put k/x 1\nput k/y 1\nput k/z 1\n"
       "del --prefix k/ -y\nscan -k\n");
   EXPECT_EQ(ran.exit, kUnknown);
-  EXPECT_THAT(ran.err, HasSubstr("deleted 2 keys with the prefix 'k/', and "
+  EXPECT_THAT(ran.err, HasSubstr("deleted 4 keys with the prefix 'k/', and "
                                  "possibly 2 more; run the command again"));
-  EXPECT_THAT(ran.err, HasSubstr("the last request failed: the library says"));
+  EXPECT_THAT(ran.err, HasSubstr("one request failed: the library says"));
   EXPECT_EQ(ran.out, "k/z\n");
 }
 

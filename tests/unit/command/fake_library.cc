@@ -95,7 +95,6 @@ std::shared_ptr<kv::ScanPage> ScanMap(const kv739_client& client,
     entry.key = it->first;
     entry.value = scan.keys_only ? "" : it->second.first;
     entry.version = it->second.second;
-    page->group = raft::GroupId(entry.version);  // another one for each page
   }
   page->more = it != client.values.end();
   if (page->more) {
@@ -130,6 +129,16 @@ int Execute(kv739_client* handle, kv::Request request, int /*timeout_ms*/,
   *result = unknown ? kv::Failure(kv::Code::kUnknown, "")
                     : kv::ResultOfTransaction(kv::kThen, outcome);
   return unknown ? KV739_E_UNKNOWN : KV739_OK;
+}
+
+PendingRequest Begin(kv739_client* handle, kv::Request request,
+                     int timeout_ms) {
+  kv::Result outcome;
+  const int code = Execute(handle, std::move(request), timeout_ms, &outcome);
+  return [code, outcome](kv::Result* result) {
+    *result = outcome;
+    return code;
+  };
 }
 
 int Submit(kv739_client* /*handle*/, kv::Request /*request*/,

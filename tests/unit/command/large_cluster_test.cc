@@ -1,17 +1,15 @@
-// Scans, deletions and the status of a large cluster, all in this process.
+// Scans and the status of a large cluster, all in this process.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <future>
-#include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "client/admin/cluster_client.h"
 #include "client/command/base/walk.h"
-#include "client/command/keys/prefix_deletion.h"
 #include "tests/support/fake_kv_server.h"
 
 namespace kv739::command {
@@ -99,44 +97,6 @@ TEST_F(LargeClusterTest, TheOtherServersAreAskedAgainAfterTheSlowOnes) {
   ASSERT_EQ(asked.size(), 40u);
   EXPECT_THAT(std::vector(asked.begin() + 20, asked.begin() + 23),
               ::testing::UnorderedElementsAre(3, 7, 11));
-}
-
-// Deletes one key in each slot of four groups, and counts the transactions.
-int TransactionsToDelete(size_t key_bytes) {
-  int transactions = 0;
-  PrefixDeletion deletion(WithLongKeys(kv::ScanPageRequest({})));
-  while (!deletion.done()) {
-    const kv::Request request = deletion.Next();
-    EXPECT_TRUE(kv::Validate(request).ok());
-    kv::Result result;
-    if (request.IsScan()) {
-      const uint32_t slot = request.scan->slot;
-      result.page = std::make_shared<kv::ScanPage>();
-      result.page->group = raft::GroupId(slot % 4);
-      result.page->next_slot = slot + 1;
-      result.page->more = slot + 1 < kv::kSlotCount;
-      std::string& key = result.page->entries.emplace_back().key;
-      key = absl::StrCat(slot % 4, "/", slot);
-      key.resize(key_bytes, '.');
-    } else {
-      ++transactions;
-      kv::BranchOutcome outcome;
-      const auto& steps = request.As<kv::Transaction>()->branches[kv::kThen];
-      for (const kv::Step& step : steps) {
-        EXPECT_EQ(step.key[0], steps[0].key[0]) << "two groups";
-        outcome.results.emplace_back().found = true;
-      }
-      result = kv::ResultOfTransaction(kv::kThen, outcome);
-    }
-    EXPECT_TRUE(deletion.Add(result));
-  }
-  EXPECT_EQ(deletion.keys(), kv::kSlotCount);
-  return transactions;
-}
-
-TEST(PrefixDeletion, DeletesTheKeysOfManyPagesTogether) {
-  EXPECT_EQ(TransactionsToDelete(16), 8);  // each has up to 1,000 keys
-  EXPECT_LT(TransactionsToDelete(kv::kMaxLongKeyBytes), 100);
 }
 
 }  // namespace

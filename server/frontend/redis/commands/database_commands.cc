@@ -1,6 +1,7 @@
 // The commands on all keys of a database. None of them is atomic.
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -177,40 +178,64 @@ class FlushCall : public DatabaseWalk {
 
   bool Visit(Entries entries) override {
     if (checking_) return CheckNames(entries);
+    kv::KeyDeletion deletion = next_deletion_;
     for (kv::ScanPage::Entry& entry : entries) {
-      deletion_.Push(std::move(entry.key));
+      deletion.Push(std::move(entry.key));
     }
-    if (!at_end() && !deletion_.full()) return true;
-    DeleteFound();
-    return false;
+    Delete(std::move(deletion));
+    return ContinueOrAnswer();
   }
 
-  // A remainder waits for the next full batch.
-  void DeleteFound() {
-    if (!at_end() && !deletion_.full()) return Resume();
-    if (deletion_.queue().empty()) return Answer();
-    Execute(deletion_.Next(), services().options.timeout,
-            [this](const kv::Result& result) {
-              deletion_.Add(result) ? DeleteFound() : Fail(result);
-            });
+  void Delete(kv::KeyDeletion deletion) {
+    if (failure_ || deletion.queue().empty()) return;
+    ++in_flight_;
+    kv::Request request = deletion.Next();
+    Execute(
+        std::move(request), services().options.timeout,
+        [this,
+         deletion = std::move(deletion)](const kv::Result& result) mutable {
+          --in_flight_;
+          const uint64_t before = deletion.deleted();
+          // An unknown outcome must not be reported as having no effect.
+          if (!deletion.Add(result) && (!failure_ || deletion.unknown() > 0))
+            failure_ = result;
+          deleted_ += deletion.deleted() - before;
+          next_deletion_ = deletion.WithoutKeys();
+          Delete(std::move(deletion));
+          if (ContinueOrAnswer()) Resume();
+        });
   }
 
   void Fail(const kv::Result& failure) override {
-    if (deletion_.deleted() == 0) return DatabaseWalk::Fail(failure);
-    Finish(EncodeError(absl::StrCat("UNKNOWN the flush stopped after ",
-                                    deletion_.deleted(),
-                                    " keys; retry it to delete the rest (",
-                                    DescribeFailure(failure), ")")));
+    if (!failure_) failure_ = failure;
+    ContinueOrAnswer();
+  }
+
+  // True: the walk may continue. The reply waits for the deletions in flight.
+  bool ContinueOrAnswer() {
+    if (!failure_ && !at_end()) return in_flight_ < kv::kMaxDeletionsInFlight;
+    if (in_flight_ == 0) Answer();
+    return false;
   }
 
   void Answer() {
-    Reply reply(protocol());
-    reply.Ok();
-    Finish(reply.Take());
+    if (!failure_) {
+      Reply reply(protocol());
+      reply.Ok();
+      return Finish(reply.Take());
+    }
+    if (deleted_ == 0) return DatabaseWalk::Fail(*failure_);
+    Finish(
+        EncodeError(absl::StrCat("UNKNOWN the flush stopped after ", deleted_,
+                                 " keys; retry it to delete the rest (",
+                                 DescribeFailure(*failure_), ")")));
   }
 
   bool checking_ = false;
-  kv::KeyDeletion deletion_;
+  kv::KeyDeletion next_deletion_;  // without keys
+  size_t in_flight_ = 0;
+  uint64_t deleted_ = 0;
+  std::optional<kv::Result> failure_;
 };
 
 void KeysCommand(ClusterContext context) {

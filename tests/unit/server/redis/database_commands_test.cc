@@ -246,6 +246,40 @@ TEST_F(DatabaseCommandsTest, FlushSplitsLargeBatchesAndReportsAPartialEnd) {
   EXPECT_THAT(Call({"flushdb"}), testing::StartsWith("-UNAVAILABLE"));
 }
 
+// The values of several pages could keep a group from sending its heartbeats.
+TEST_F(DatabaseCommandsTest, FlushDeletesEachPageSeparately) {
+  client_.database = 1;
+  Fill("k", 2500, 1);
+  size_t most_keys = 0;
+  backend_.fails = [&](const kv::Request& request) {
+    if (const auto* deletes = request.As<kv::Transaction>()) {
+      most_keys = std::max(most_keys, deletes->branches[kv::kThen].size());
+    }
+    return std::optional<kv::Result>();
+  };
+  EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
+  EXPECT_TRUE(backend_.keys.empty());
+  EXPECT_LT(most_keys, 10u);  // no slot has more
+}
+
+TEST_F(DatabaseCommandsTest, AFailedFlushCountsTheDeletionsInFlight) {
+  client_.database = 1;
+  for (const bool scan_fails : {false, true}) {
+    Fill("k", 2500, 1);
+    backend_.fails =
+        [scan_fails, seen = 0](
+            const kv::Request& request) mutable -> std::optional<kv::Result> {
+      if (request.IsScan() != scan_fails || ++seen != 500) return std::nullopt;
+      return kv::Failure(kv::Code::kUnavailable, "no leader");
+    };
+    const std::string reply = Call({"flushdb"});
+    EXPECT_THAT(reply,
+                testing::HasSubstr(absl::StrCat(
+                    "stopped after ", 2500 - backend_.keys.size(), " keys")));
+    EXPECT_GT(backend_.keys.size(), 1000u);
+  }
+}
+
 TEST_F(DatabaseCommandsTest, ARoleWithAPrefixScansBelowIt) {
   const test::TestCa ca;
   backend_.SetAccess(std::make_shared<server::Access>(
