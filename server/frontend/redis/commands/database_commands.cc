@@ -227,7 +227,7 @@ class FlushCall : public DatabaseWalk {
     if (deleted_ == 0) return DatabaseWalk::Fail(*failure_);
     Finish(
         EncodeError(absl::StrCat("UNKNOWN the flush stopped after ", deleted_,
-                                 " keys; retry it to delete the rest (",
+                                 " keys or more; retry it to delete the rest (",
                                  DescribeFailure(*failure_), ")")));
   }
 
