@@ -1,5 +1,5 @@
 // Deletes the keys of a scan, one transaction for each page. A large cluster
-// has thousands of pages, so many of them are in flight. Not thread-safe.
+// has thousands of pages, so they are deleted concurrently. Not thread-safe.
 #ifndef KV739_CLIENT_COMMAND_KEYS_PREFIX_DELETION_H_
 #define KV739_CLIENT_COMMAND_KEYS_PREFIX_DELETION_H_
 
