@@ -74,6 +74,32 @@ TEST_F(LargeClusterTest, AScanHasManyPagesInFlight) {
   EXPECT_EQ(keys.get(), expected);
 }
 
+TEST_F(LargeClusterTest, ReadingAheadRestartsAfterUnusablePages) {
+  // Replies keep their order, so a whole scan awaits all earlier requests.
+  const auto requests_after_a_scan = [this] {
+    List(0, /*reads_ahead=*/false);
+    return cluster_.seen().size();
+  };
+  const size_t warmup = requests_after_a_scan();  // with redirects to leaders
+  const size_t per_scan = requests_after_a_scan() - warmup;
+  constexpr size_t kPages = 9;  // one, and the first window
+
+  cluster_.SetScript([pages = 0](const auto& /*seen*/) mutable {
+    return ++pages > 1 ? testing::ErrorReaction(v1::INVALID_ARGUMENT)
+                       : Reaction{};
+  });
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kCount,
+                   kv::ScanPageRequest({.prefix = "key"}));
+  client::ScanAhead ahead;
+  ASSERT_EQ(AdvanceWalk(client_, kTimeoutMs, &walk, nullptr, &ahead), KV739_OK);
+  cluster_.AwaitSeen(warmup + per_scan + kPages);
+  cluster_.SetScript([](const auto& /*seen*/) { return Reaction{}; });
+  const size_t before = requests_after_a_scan();
+
+  ASSERT_EQ(AdvanceWalk(client_, kTimeoutMs, &walk, nullptr, &ahead), KV739_OK);
+  EXPECT_EQ(requests_after_a_scan() - before - per_scan, kPages);
+}
+
 TEST_F(LargeClusterTest, ReadingAheadKeepsTheLimit) {
   const std::vector<std::string> all = List(60, /*reads_ahead=*/false);
   for (std::ptrdiff_t limit = 1; limit <= 30; ++limit) {
