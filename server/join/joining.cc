@@ -264,6 +264,9 @@ class Beginner {
           kv::BeganAsSingle(identity().cluster_id, identity().node)
               ? "; start it with --single, and add the other servers with "
                 "--join"
+          : saved == nullptr
+              ? "; it has no usable cluster_map, so start it once with the "
+                "cluster file that created its cluster"
               : ""));
     }
     // Cut off before anything was made but its identity.

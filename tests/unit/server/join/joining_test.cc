@@ -710,6 +710,9 @@ TEST_F(JoiningTest, WithoutASavedMapTheFileMustBeOfTheCluster) {
   Start();
   config_.cluster = File("x:1\nh:5\nh:1\n");
   EXPECT_THAT(Fail(kExitDirectory), HasSubstr("of cluster"));
+  EXPECT_THAT(Fail(kExitDirectory), HasSubstr("file that created its cluster"));
+  config_.cluster = File(kFive);
+  EXPECT_EQ(Start().self.id, FileId("h:1"));
 }
 
 TEST_F(JoiningTest, WhoHasLeftDoesNotStartAgain) {
