@@ -1,15 +1,51 @@
 #include "server/config/memory_defaults.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <cstdlib>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/config/store_sizes.h"
 #include "server/os/local_address.h"
 
 namespace kv739::server {
+namespace {
+
+constexpr const char* kSegmentSetting = "storage.wal_segment_bytes";
+
+// A single server resolves no names, which could delay its start.
+uint64_t CountLocalServers(const Configuration& configuration) {
+  if (!configuration.cluster) return 0;
+  uint64_t count = 0;
+  for (const kv::ServerLine& server : configuration.cluster->servers) {
+    const std::string& host = server.address.host;
+    const bool local =
+        configuration.self
+            ? absl::EqualsIgnoreCase(host, configuration.self->host) ||
+                  absl::EqualsIgnoreCase(host, "localhost") ||
+                  IsLocalAddress(host)
+            : IsLocalHost(host);
+    if (local) ++count;
+  }
+  return count;
+}
+
+// A start reads one segment and fills up to two, and the servers of a host
+// usually share a disk.
+void FitSegmentsToHost(Configuration* configuration) {
+  constexpr uint64_t kHostBytes = 1 << 30;
+  uint64_t& bytes = configuration->settings.wal_segment_bytes;
+  const uint64_t servers = CountLocalServers(*configuration);
+  if (servers * bytes <= kHostBytes) return;
+  bytes = std::max<uint64_t>(4 << 20, std::bit_floor(kHostBytes / servers));
+  configuration->places[kSegmentSetting] =
+      absl::StrCat("the ", servers, " servers on this host");
+}
+
+}  // namespace
 
 MemoryBudget MemoryOfServer(const Configuration& configuration) {
   MemoryBudget memory = UsableMemory();
@@ -44,8 +80,11 @@ void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
   fit("limits.max_peer_queue_bytes", &s.max_peer_queue_bytes,
       std::max(2 * queue, s.max_inflight_bytes));
   fit("raft.entry_cache_bytes", &s.entry_cache_bytes, 2 << 20);
-  // A start reads one segment at a time.
-  fit("storage.wal_segment_bytes", &s.wal_segment_bytes, 16 << 20);
+  if (!configuration->places.contains(kSegmentSetting)) {
+    // A start reads one segment at a time.
+    fit(kSegmentSetting, &s.wal_segment_bytes, 16 << 20);
+    FitSegmentsToHost(configuration);
+  }
   fit("storage.wal_cache_bytes", &s.wal_cache_bytes, 2 << 20);
   fit("storage.write_buffer_bytes", &s.write_buffer_bytes, 4 << 20);
   fit("storage.block_cache_bytes", &s.block_cache_bytes, 16 << 20);

@@ -1,4 +1,5 @@
-// Fits the default sizes of caches and queues to a container's memory limit.
+// Fits the default sizes of caches and queues to a container's memory limit,
+// and that of WAL segments also to the number of servers on the host.
 #ifndef KV739_SERVER_CONFIG_MEMORY_DEFAULTS_H_
 #define KV739_SERVER_CONFIG_MEMORY_DEFAULTS_H_
 
@@ -15,7 +16,7 @@ namespace kv739::server {
 MemoryBudget MemoryOfServer(const Configuration& configuration);
 
 // Lowers the sizes that were not set explicitly, and records the limit as their
-// source.
+// source. Without `configuration->self`, may block on name resolution.
 void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration);
 
 // A line for the log if full caches and queues would exceed `memory`, or "".

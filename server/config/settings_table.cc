@@ -151,7 +151,8 @@ std::vector<Setting> MakeTable() {
 
     {"storage", "wal_segment_bytes", Number(&S::wal_segment_bytes, Unit::kBytes, 4 * kMiB, kGiB),
      "Size of one WAL segment file. Must be a multiple of 4096. Segments are\n"
-     "preallocated and reused."},
+     "preallocated and reused. The default is smaller if the cluster file has more\n"
+     "than 16 servers on this host."},
     {"storage", "wal_spare_segments", Number(&S::wal_spare_segments, Unit::kNone, 0, 64),
      "Number of unused WAL segments to keep ready."},
     {"storage", "wal_cache_bytes", Number(&S::wal_cache_bytes, Unit::kBytes, 0, 64 * kGiB),

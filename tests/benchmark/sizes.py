@@ -31,8 +31,7 @@ VALUE = b"v" * 256
 
 def configure(cluster, options, servers):
     cluster.configure([f"127.0.0.1:{20000 + n}" for n in range(servers)])
-    extra = options.settings.read_text() if options.settings else ""
-    cluster.settings.write_text("storage.wal_segment_bytes: 4MiB\n" + extra)
+    cluster.settings.write_text(options.settings.read_text() if options.settings else "")
 
 
 def timed_start(cluster, supervised):

@@ -23,7 +23,7 @@ from fixture import OPTIONS, wait_for
 
 SERVERS = 100
 KEYS = [f"key-{n}" for n in range(200)]
-SETTINGS = "storage.wal_segment_bytes: 4MiB\nmembership.replace_after_s: {}\n"
+SETTINGS = "membership.replace_after_s: {}\n"
 
 
 @dataclass

@@ -336,6 +336,34 @@ TEST_F(ConfigurationTest, DefaultsFitEveryLimitFromTheMinimumOn) {
   }
 }
 
+TEST_F(ConfigurationTest, DefaultSegmentsShrinkWithTheServersOnThisHost) {
+  const auto segment_mib = [this](const std::string& host, int servers,
+                                  const std::string& settings = "",
+                                  MemoryBudget memory = {}) {
+    std::string lines = "self.invalid:7000\n";
+    for (int n = 1; n < servers; ++n) {
+      absl::StrAppend(&lines, host, ":", 7000 + n, "\n");
+    }
+    Write("many", lines);
+    Write("s.yaml", settings);
+    Configuration found =
+        Load({"--print-settings", "--cluster", "DIR/many", "--listen",
+              "self.invalid:7000", "--settings", "DIR/s.yaml"})
+            .value();
+    FitDefaultsTo(memory, &found);
+    return found.settings.wal_segment_bytes / kMebibyte;
+  };
+  EXPECT_EQ(segment_mib("localhost", 16), 64);
+  EXPECT_EQ(segment_mib("localhost", 17), 32);
+  EXPECT_EQ(segment_mib("127.0.0.2", 100), 8);
+  EXPECT_EQ(segment_mib("self.invalid", 300), 4);
+  EXPECT_EQ(segment_mib("other.invalid", 100), 64);
+  EXPECT_EQ(segment_mib("localhost", 100, "storage.wal_segment_bytes: 64MiB"),
+            64);
+  EXPECT_EQ(segment_mib("localhost", 17, "", {256 * kMebibyte, true}), 16);
+  EXPECT_EQ(segment_mib("localhost", 100, "", {256 * kMebibyte, true}), 8);
+}
+
 TEST_F(ConfigurationTest, ExplicitSettingsAreKeptUnderALimitWithAWarning) {
   Write("s.yaml",
         "storage.block_cache_bytes: 256MiB\nraft.max_append_bytes: 12MiB\n");
