@@ -18,6 +18,9 @@ namespace {
 // with one operation at a time does not wake it for each.
 constexpr Instant kIdleBeforeSleep = 1000 * kMillisecond;
 constexpr int kTickMs = TimerWheel<Operation>::kTick / kMillisecond;
+// The longest tick, used after as long without activity. With short ticks, many
+// waiting clients would take the CPU from servers on the same host.
+constexpr Instant kLongTick = 50 * kMillisecond;
 // A thread that has not looked at the clock for so long is held up.
 constexpr Instant kHeldUp = 10 * kMillisecond;
 // Between two looks of who stands in for it.
@@ -25,6 +28,10 @@ constexpr Instant kStandInPause = 1 * kMillisecond;
 // The same while it sleeps. Connections and calls to operators' services have
 // timers of gRPC's then, too.
 constexpr std::chrono::seconds kIdleLook(1);
+// More unfinished TLS handshakes than a group has servers to lose suggest
+// overload. A connection that is only for the map then waits for a while.
+constexpr int kBusyHandshakes = 3;
+constexpr Instant kMaxMapDelay = 3000 * kMillisecond;
 // Lines for the program's log that may wait for it; more are left out.
 constexpr int kMaxLogLines = 256;
 // Calls in a row that make a caller one that is alone. Few threads in turn
@@ -160,6 +167,7 @@ int Client::Submit(const std::shared_ptr<Operation>& operation,
                    std::unique_lock<std::mutex> lock) {
   const int code = engine_.Submit(operation, Now());
   if (code != KV739_OK) return code;
+  NoteActivity();
   if (!operation->IsWaitedFor()) operation->call = open_calls_.Begin();
   if (held_) WakeIfAsleep();                  // the next tick ends the wait
   if (delivering_ || held_) return KV739_OK;  // sent at the end of that
@@ -286,7 +294,16 @@ void Client::SetLog(int level, kv739_log_callback log, void* context) {
   engine_.SetLogLevel(log == nullptr ? 0 : level);
 }
 
+void Client::NoteActivity() {
+  active_ = true;
+  if (!std::exchange(skips_ticks_, false)) return;
+  last_tick_ = Now();
+  loop_.Wake();
+  watch_wakes_.notify_one();
+}
+
 void Client::WakeIfAsleep() {
+  NoteActivity();
   if (std::exchange(asleep_, false)) loop_.Wake();
 }
 
@@ -306,7 +323,7 @@ void Client::Perform(Effects effects) {
   while (true) {
     for (NodeIndex node : effects.send) LinkTo(node)->Pump();
     for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
-    if (effects.fetch_map) LinkTo(*effects.fetch_map)->AskMap(Now());
+    if (effects.fetch_map) FetchMap(*effects.fetch_map, Now() + kMaxMapDelay);
     if (client_of_thread != this) TellThoseThatWait(&effects);
     if (effects.done.empty()) return;
     {
@@ -382,6 +399,7 @@ std::shared_ptr<GrpcSecurity> Client::StartGrpc() {
 void Client::Run() {
   client_of_thread = this;
   Instant busy = Now();
+  Instant active = busy;
   while (true) {
     int wait_ms = kTickMs;
     bool rest = false;
@@ -390,7 +408,15 @@ void Client::Run() {
       const std::lock_guard lock(mutex_);
       if (closing_) break;
       if (engine_.HasTimers() || !late_.empty()) busy = now;
+      if (std::exchange(active_, false) || !late_.empty()) active = now;
       last_tick_ = now;
+      skips_ticks_ = engine_.HasTimers() && now - active > kLongTick;
+      if (skips_ticks_) {
+        Instant due = engine_.NextDue(now + kLongTick);
+        if (!timers_.empty()) due = std::min(due, timers_.begin()->first);
+        last_tick_ = std::max(due, now + kTickMs * kMillisecond);
+        wait_ms = static_cast<int>((last_tick_ - now) / kMillisecond);
+      }
       const bool sleep = now - busy > kIdleBeforeSleep;
       if (sleep) wait_ms = MillisecondsToTimer(now);
       asleep_ = sleep;
@@ -400,7 +426,7 @@ void Client::Run() {
       }
     }
     if (rest) {
-      loop_.Rest(kTickMs);
+      loop_.Rest(wait_ms);
       if (!caller_reads_) loop_.Look();  // for what comes between two calls
     } else {
       loop_.Wait(wait_ms);
@@ -418,14 +444,17 @@ bool Client::IsTickDue() {
 
 void Client::Tick() {
   Effects effects;
+  std::optional<std::pair<NodeIndex, Instant>> fetch;
   {
     const std::lock_guard lock(mutex_);
     ticked_ = Now();
+    fetch.swap(deferred_fetch_);
     if (auto found = dns_.Poll(ticked_)) engine_.SetFileMap(*std::move(found));
     engine_.Tick(Now());
     FireTimers(ticked_);
     effects = TakeEffects();
   }
+  if (fetch) FetchMap(fetch->first, fetch->second);
   Perform(std::move(effects));
   for (Link* link : Links()) link->Tick(Now());
 }
@@ -444,8 +473,10 @@ void Client::Watch() {
                               return closing_ || !watch_asleep_;
                             });
     } else {
-      watch_wakes_.wait_for(lock, std::chrono::microseconds(
-                                      standing_in ? kStandInPause : kHeldUp));
+      const Instant pause =
+          standing_in ? kStandInPause
+                      : kHeldUp + std::max<Instant>(0, last_tick_ - Now());
+      watch_wakes_.wait_for(lock, std::chrono::microseconds(pause));
     }
     standing_in = !closing_ && !asleep_ && Now() - last_tick_ >= kHeldUp;
     lock.unlock();
@@ -570,6 +601,7 @@ void Client::TellEngine(Event event) {
   {
     const std::lock_guard lock(mutex_);
     event(engine_);
+    NoteActivity();
     effects = TakeEffects();
   }
   Perform(std::move(effects));
@@ -612,6 +644,18 @@ void Client::OnRejected(NodeIndex node, const std::string& why) {
 
 // ---- the map ----
 
+void Client::FetchMap(NodeIndex node, Instant latest) {
+  Link* const link = LinkTo(node);
+  const std::vector<Link*> links = Links();
+  if (Now() >= latest || link->IsOpen() ||
+      std::count_if(links.begin(), links.end(),
+                    std::mem_fn(&Link::InHandshake)) < kBusyHandshakes) {
+    return link->AskMap(Now());
+  }
+  const std::lock_guard lock(mutex_);
+  deferred_fetch_.emplace(node, latest);
+}
+
 kv::ClusterMap Client::KnownMap() {
   const std::lock_guard lock(mutex_);
   return engine_.router().map();
@@ -620,6 +664,7 @@ kv::ClusterMap Client::KnownMap() {
 void Client::LearnMap(kv::ClusterMap map, const std::string& from) {
   const std::lock_guard lock(mutex_);
   engine_.LearnMap(std::move(map), from);
+  NoteActivity();
 }
 
 void Client::LearnLeader(raft::GroupId group, absl::string_view address) {
@@ -641,6 +686,7 @@ void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
     const uint64_t before = engine_.router().map().generation;
     if (map == nullptr) dns_.Request();
     engine_.OnMap(std::move(map), Now(), name);
+    NoteActivity();
     if (engine_.router().HasLeft(before)) left = before;
     effects = TakeEffects();
   }

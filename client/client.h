@@ -225,7 +225,11 @@ class Client final : public Runtime, private Link::Owner {
   void TellThoseThatWait(Effects* effects);
   void EndCalls(const std::vector<std::shared_ptr<Operation>>& done)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Timers may have changed: returns the thread to its short ticks.
+  void NoteActivity() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WakeIfAsleep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Asks `node` for the map: now, or from Tick() at `latest`.
+  void FetchMap(NodeIndex node, Instant latest) ABSL_LOCKS_EXCLUDED(mutex_);
   Link* LinkTo(NodeIndex node) ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<Link*> Links() ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -280,13 +284,19 @@ class Client final : public Runtime, private Link::Owner {
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;  // the thread is at its end
   // The thread waits for the next timer at most: new work must wake it.
   bool asleep_ ABSL_GUARDED_BY(mutex_) = false;
+  bool active_ ABSL_GUARDED_BY(mutex_) = false;  // since the thread's last wait
+  // Requests are pending but nothing happens, so the thread skips ticks.
+  bool skips_ticks_ ABSL_GUARDED_BY(mutex_) = false;
+  // The arguments of a FetchMap() that waits.
+  std::optional<std::pair<NodeIndex, Instant>> deferred_fetch_
+      ABSL_GUARDED_BY(mutex_);
   // Calls in a row that found nothing else under way.
   uint64_t calls_alone_ ABSL_GUARDED_BY(mutex_) = 0;
   // A caller waits at the sockets. Set with `mutex_`.
   std::atomic<bool> caller_reads_ = false;
 
   Instant ticked_ ABSL_GUARDED_BY(mutex_) = 0;
-  // When the reply thread last had a look.
+  // When the reply thread last had a look; if it skips ticks, the next time.
   Instant last_tick_ ABSL_GUARDED_BY(mutex_) = 0;
   // The stand-in hardly looks, until the reply thread has work.
   bool watch_asleep_ ABSL_GUARDED_BY(mutex_) = false;

@@ -482,6 +482,11 @@ void Engine::Tick(Instant now) {
 
 bool Engine::HasTimers() const { return !timers_.empty() || map_wanted_; }
 
+Instant Engine::NextDue(Instant limit) const {
+  if (map_wanted_ && !map_under_way_) limit = std::min(limit, next_map_fetch_);
+  return timers_.NextDue(limit);
+}
+
 void Engine::Close() {
   closed_ = true;
   // Every operation has a deadline or a try under way, so all are in there.

@@ -185,10 +185,11 @@ class Engine {
   }
   // As Router::SetFileMap().
   void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
-  // Lets time pass. To be called at least every few milliseconds while
-  // HasTimers().
+  // Lets time pass. To be called at NextDue(), or sooner, while HasTimers().
   void Tick(Instant now);
   bool HasTimers() const;
+  // At most `limit`. Any other call may make it earlier.
+  Instant NextDue(Instant limit) const;
   // Ends everything; nothing can be submitted afterwards.
   void Close();
 

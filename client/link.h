@@ -55,6 +55,8 @@ class Link {
   // Ends the connection; none is opened any more.
   virtual void Stop() = 0;
   virtual bool IsOpen() { return false; }
+  // A TLS connection that was asked for is waiting for its server.
+  virtual bool InHandshake() { return false; }
 };
 
 }  // namespace kv739::client

@@ -29,6 +29,10 @@ namespace {
 constexpr Instant kConnectTimeout = kConnectTimeoutMs * kMillisecond;
 constexpr Instant kReconnectPause = kReconnectMs * kMillisecond;
 constexpr int kMaxSlowness = 8;
+// Repeating a slow TLS handshake would add to the load that slows it. So it
+// continues for this many timeouts, each of which only sends requests
+// elsewhere.
+constexpr int kMaxHandshakeTimeouts = 8;
 // Connecting ahead saves two round trips, and costs a handshake for each
 // server.
 constexpr Instant kFarRoundTrip = 2 * kMillisecond;
@@ -124,6 +128,7 @@ struct ServerLink::Connection : SendGate {
   bool keeps = false;      // `writer` has a rest that the socket did not take
   std::string why;
   uint64_t generation = 0;      // of the server
+  int timeouts = 0;             // of its TLS handshake
   Instant give_up_at = kNever;  // unless there is a connection by then
   Instant map_by = kNever;      // asked for, and an answer is due
   // Of the TlsContext at the handshake; 0: no TLS. After a reload the
@@ -323,6 +328,7 @@ void ServerLink::Tick(Instant now) {
   bool held = false;
   bool next = false;
   bool map_late = false;
+  bool continues = false;
   int silent_ms = 0;
   {
     const std::lock_guard lock(mutex_);
@@ -339,12 +345,16 @@ void ServerLink::Tick(Instant now) {
         if (late->state == Connection::State::kOpen) {
           late->drain_by = now;  // a spare one, which must not send any more
           late->drained = true;
+        } else if (late->tls_generation != 0 && !late->spare &&
+                   rejection_.empty()) {
+          silent_ms = kConnectTimeoutMs * ++late->timeouts;
+          continues = late->timeouts < kMaxHandshakeTimeouts;
         } else if (!next && late->why.empty()) {
           silent_ms = kConnectTimeoutMs * slowness_;
           slowness_ = std::min(2 * slowness_, kMaxSlowness);
         }
         late->taking = true;
-        late->give_up_at = kNever;
+        late->give_up_at = continues ? now + kConnectTimeout : kNever;
         ++late->holders;
       }
     } else if (connection == nullptr && uses_grpc_) {
@@ -352,10 +362,14 @@ void ServerLink::Tick(Instant now) {
     }
   }
   if (late != nullptr) {
+    const std::string silence =
+        absl::StrCat("no response within ", silent_ms, " ms");
     if (next) {
       TryNext(late);
+    } else if (continues) {
+      owner_->OnBroken(node_, silence);  // `taking` keeps it from opening
     } else if (silent_ms != 0) {
-      Break(late, absl::StrCat("no response within ", silent_ms, " ms"));
+      Break(late, silence);
     } else {
       Break(late, late->why);
     }
@@ -902,6 +916,12 @@ bool ServerLink::IsOpen() {
   const std::lock_guard lock(mutex_);
   return connection_ != nullptr || map_fetch_ != nullptr ||
          (grpc_ != nullptr && grpc_->HasCall());
+}
+
+bool ServerLink::InHandshake() {
+  const std::lock_guard lock(mutex_);
+  return connection_ != nullptr && connection_->tls_generation != 0 &&
+         !connection_->spare && connection_->state != Connection::State::kOpen;
 }
 
 // ---- servers without frames ----

@@ -10,7 +10,8 @@
 //
 // A connection ends when no thread is inside it any more; only then the owner
 // hears OnBroken(), so nothing can be taken for a connection whose end was
-// already told.
+// already told. It also hears OnBroken() while a slow TLS handshake continues,
+// on which nothing has been sent.
 #ifndef KV739_CLIENT_SERVER_LINK_H_
 #define KV739_CLIENT_SERVER_LINK_H_
 
@@ -59,6 +60,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   void LeaveGeneration(uint64_t generation) override;
   void Stop() override;
   bool IsOpen() override;
+  bool InHandshake() override;
 
  private:
   struct Connection;

@@ -62,6 +62,15 @@ class TimerWheel {
     --size_;
   }
 
+  // No timer fires before the result, which is at most `limit`. The cost grows
+  // with the time until then.
+  Instant NextDue(Instant limit) const {
+    if (empty()) return limit;
+    int64_t tick = now_tick_ + 1;
+    while (tick * kTick < limit && buckets_[tick % kBuckets].empty()) ++tick;
+    return std::min(tick * kTick, limit);
+  }
+
   // Takes out and returns all items.
   std::vector<std::shared_ptr<T>> TakeAll() {
     std::vector<std::shared_ptr<T>> all;

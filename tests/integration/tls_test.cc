@@ -1,5 +1,9 @@
 // Who may do what over which way in, and a cluster that gets TLS while it
 // works.
+#include <netinet/in.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+
 #include <array>
 #include <functional>
 #include <string>
@@ -41,6 +45,42 @@ class TlsTest : public ClusterTest {
 
   const Certificates certificates_;
 };
+
+TEST_F(TlsTest, AWaitingClientNeitherRepeatsItsHandshakeNorPolls) {
+  const Socket silent(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
+  sockaddr_in local = {};
+  local.sin_family = AF_INET;
+  local.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  auto* const raw = reinterpret_cast<sockaddr*>(&local);
+  socklen_t size = sizeof local;
+  ASSERT_EQ(bind(silent.fd(), raw, size), 0);
+  ASSERT_EQ(listen(silent.fd(), 16), 0);
+  ASSERT_EQ(getsockname(silent.fd(), raw, &size), 0);
+  const auto wakeups = [] {
+    rusage usage = {};
+    getrusage(RUSAGE_SELF, &usage);
+    return usage.ru_nvcsw;
+  };
+  auto client =
+      Client::Open(WithTls(absl::StrCat("127.0.0.1:", ntohs(local.sin_port)),
+                           certificates_.Of("admin")));
+  ASSERT_TRUE(client.ok()) << client.status();
+  std::string log;
+  kv739_client_log((*client)->handle(), KV739_LOG_WARNING,
+                   [](void* text, int, const char* line) {
+                     *static_cast<std::string*>(text) += line;
+                   },
+                   &log);
+  const int64_t before = wakeups();
+  for (int i = 0; i < 3; ++i) EXPECT_FALSE((*client)->Get("k", 1000).ok());
+  client->reset();
+  EXPECT_LT(wakeups() - before, 750) << "a tick every 2 ms would make 1500";
+  int connections = 0;
+  while (Socket(accept(silent.fd(), nullptr, nullptr))) ++connections;
+  EXPECT_EQ(connections, 1);
+  EXPECT_THAT(log, HasSubstr("no response within 1000 ms"))
+      << "requests must be told to try another server";
+}
 
 // ---- ways in: "" or why not ----
 

@@ -31,6 +31,17 @@ TEST(TimerWheelTest, FiresAtItsTimeAndOnce) {
   EXPECT_TRUE(wheel.Advance(2'000'000).empty());
 }
 
+TEST(TimerWheelTest, NextDueIsTheFirstTimerOrTheLimit) {
+  TimerWheel<Item> wheel(&Item::hook);
+  wheel.Advance(1'000'000);
+  EXPECT_EQ(wheel.NextDue(1'050'000), 1'050'000);
+  wheel.Arm(Make(1), 1'030'000);
+  EXPECT_EQ(wheel.NextDue(1'050'000), 1'030'000);
+  EXPECT_EQ(wheel.NextDue(1'021'000), 1'021'000);
+  wheel.Arm(Make(2), 5);
+  EXPECT_EQ(wheel.NextDue(1'050'000), 1'000'000 + kTick);
+}
+
 TEST(TimerWheelTest, ATimeInThePastFiresAtTheNextTick) {
   TimerWheel<Item> wheel(&Item::hook);
   wheel.Advance(1'000'000);
