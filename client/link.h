@@ -43,7 +43,7 @@ class Link {
   // Connects in case something is sent soon. The owner hears of no failure.
   virtual void ConnectAhead() {}
   // Sends what was held back, and ends what takes too long. To be called every
-  // few milliseconds while the client has work.
+  // few milliseconds while the client is busy, and every 50 while it waits.
   virtual void Tick(Instant /*now*/) {}
   // Asks for the cluster map; the answer is OnMap().
   virtual void AskMap(Instant now) = 0;

@@ -1,12 +1,15 @@
 // Who may do what over which way in, and a cluster that gets TLS while it
 // works.
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 
 #include <array>
+#include <chrono>
 #include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -46,24 +49,53 @@ class TlsTest : public ClusterTest {
   const Certificates certificates_;
 };
 
+// Servers that accept connections and never respond.
+class SilentServers {
+ public:
+  explicit SilentServers(int count) {
+    for (int i = 0; i < count; ++i) {
+      listeners_.emplace_back(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
+      const int fd = listeners_.back().fd();
+      sockaddr_in local = {};
+      local.sin_family = AF_INET;
+      local.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+      auto* const raw = reinterpret_cast<sockaddr*>(&local);
+      socklen_t size = sizeof local;
+      EXPECT_EQ(bind(fd, raw, size), 0);
+      EXPECT_EQ(listen(fd, 16), 0);
+      EXPECT_EQ(getsockname(fd, raw, &size), 0);
+      absl::StrAppend(&addresses_, i == 0 ? "" : ",",
+                      "127.0.0.1:", ntohs(local.sin_port));
+    }
+  }
+
+  const std::string& addresses() const { return addresses_; }
+
+  // All connections so far, including those that the client has closed.
+  const std::vector<Socket>& Accept() {
+    for (const Socket& listener : listeners_) {
+      while (Socket next{accept(listener.fd(), nullptr, nullptr)}) {
+        connections_.push_back(std::move(next));
+      }
+    }
+    return connections_;
+  }
+
+ private:
+  std::string addresses_;
+  std::vector<Socket> listeners_;
+  std::vector<Socket> connections_;
+};
+
 TEST_F(TlsTest, AWaitingClientNeitherRepeatsItsHandshakeNorPolls) {
-  const Socket silent(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
-  sockaddr_in local = {};
-  local.sin_family = AF_INET;
-  local.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  auto* const raw = reinterpret_cast<sockaddr*>(&local);
-  socklen_t size = sizeof local;
-  ASSERT_EQ(bind(silent.fd(), raw, size), 0);
-  ASSERT_EQ(listen(silent.fd(), 16), 0);
-  ASSERT_EQ(getsockname(silent.fd(), raw, &size), 0);
+  SilentServers silent(1);
   const auto wakeups = [] {
     rusage usage = {};
     getrusage(RUSAGE_SELF, &usage);
     return usage.ru_nvcsw;
   };
   auto client =
-      Client::Open(WithTls(absl::StrCat("127.0.0.1:", ntohs(local.sin_port)),
-                           certificates_.Of("admin")));
+      Client::Open(WithTls(silent.addresses(), certificates_.Of("admin")));
   ASSERT_TRUE(client.ok()) << client.status();
   std::string log;
   kv739_client_log((*client)->handle(), KV739_LOG_WARNING,
@@ -75,11 +107,28 @@ TEST_F(TlsTest, AWaitingClientNeitherRepeatsItsHandshakeNorPolls) {
   for (int i = 0; i < 3; ++i) EXPECT_FALSE((*client)->Get("k", 1000).ok());
   client->reset();
   EXPECT_LT(wakeups() - before, 750) << "a tick every 2 ms would make 1500";
-  int connections = 0;
-  while (Socket(accept(silent.fd(), nullptr, nullptr))) ++connections;
-  EXPECT_EQ(connections, 1);
+  EXPECT_EQ(silent.Accept().size(), 1);
   EXPECT_THAT(log, HasSubstr("no response within 1000 ms"))
       << "requests must be told to try another server";
+}
+
+TEST_F(TlsTest, ThreeUnfinishedHandshakesDelayTheNextMapFetch) {
+  SilentServers silent(5);
+  const auto start = std::chrono::steady_clock::now();
+  // With a namespace, requests wait for the map and open no connections.
+  auto client = Client::Open(
+      WithTls(silent.addresses(), certificates_.Of("admin")) + "&namespace=n");
+  ASSERT_TRUE(client.ok()) << client.status();
+  for (int tries = 0; silent.Accept().size() < 4; ++tries) {
+    ASSERT_LT(tries, 200) << "the fourth server was never asked";
+    EXPECT_FALSE((*client)->Get("k", 100).ok());
+  }
+  EXPECT_GE(std::chrono::steady_clock::now() - start, std::chrono::seconds(6))
+      << "three timeouts of 1 s, and a delay of 3 s";
+  pollfd first = {
+      .fd = silent.Accept()[0].fd(), .events = POLLRDHUP, .revents = 0};
+  EXPECT_EQ(poll(&first, 1, 0), 0)
+      << "the delay must end before the first handshake is abandoned";
 }
 
 // ---- ways in: "" or why not ----
