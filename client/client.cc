@@ -449,6 +449,9 @@ void Client::Tick() {
     const std::lock_guard lock(mutex_);
     ticked_ = Now();
     fetch.swap(deferred_fetch_);
+    if (fetch) {
+      if (auto node = engine_.ExpediteMapFetch()) fetch.emplace(*node, ticked_);
+    }
     if (auto found = dns_.Poll(ticked_)) engine_.SetFileMap(*std::move(found));
     engine_.Tick(Now());
     FireTimers(ticked_);

@@ -183,6 +183,9 @@ class Engine {
     if (const auto node = router_.Find(address))
       router_.Succeeded(group, *node);
   }
+  // For a caller that has postponed Effects::fetch_map. Once a server has
+  // reported a newer map, returns the server to ask instead, without delay.
+  std::optional<NodeIndex> ExpediteMapFetch();
   // As Router::SetFileMap().
   void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
   // Lets time pass. To be called at NextDue(), or sooner, while HasTimers().

@@ -378,6 +378,12 @@ void Engine::MaybeFetchMap() {
   effects_.fetch_map = map_asked_;
 }
 
+std::optional<NodeIndex> Engine::ExpediteMapFetch() {
+  if (wanted_epoch_ <= router_.epoch()) return std::nullopt;
+  if (map_knower_) map_asked_ = std::exchange(map_knower_, std::nullopt);
+  return map_asked_;
+}
+
 void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
                    absl::string_view name) {
   now_ = now;
@@ -388,7 +394,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
   if (got || pending_ == 0) map_doubted_ = false;
   if (map_asked_ && !got) router_.GaveNoMap(*map_asked_);
   if (map_asked_ && !name.empty()) router_.Named(*map_asked_, name);
-  if (!got) map_knower_.reset();
+  if (!got && map_knower_ == map_asked_) map_knower_.reset();
   const bool newer = got && TakeMap(std::move(*map), map_asked_);
   if (got && router_.Undecided()) {
     map_wanted_ = true;

@@ -35,6 +35,45 @@ TEST(EngineMapTest, TheFirstAnswerFetchesTheMap) {
   }
 }
 
+// Returns the server that is asked for the map after a connection has failed.
+NodeIndex FailFirstConnection(Engine& engine) {
+  kv::Request request;
+  request.key = "k";
+  auto get = std::make_shared<Operation>(std::move(request));
+  get->deadline = kSecond;
+  EXPECT_EQ(engine.Submit(get, 0), KV739_OK);
+  engine.OnBroken(engine.TakeEffects().send.at(0), "no response", 0);
+  return engine.TakeEffects().fetch_map.value();
+}
+
+TEST(EngineMapTest, AFailedFetchIsRetriedAtTheServerThatReportsANewerMap) {
+  Engine engine(MapOf(5), {.seed = 1});
+  const NodeIndex responder = (FailFirstConnection(engine) + 3) % 5;
+  engine.OnAnswers(responder, {}, 1, 0);
+  engine.OnMap(nullptr, 0);
+  engine.Tick(kMapPause);
+  EXPECT_EQ(engine.TakeEffects().fetch_map, responder);
+
+  engine.OnAnswers(responder, {}, 1, kMapPause);
+  engine.OnMap(nullptr, kMapPause);
+  engine.Tick(2 * kMapPause);
+  EXPECT_NE(engine.TakeEffects().fetch_map.value(), responder)
+      << "its own fetch has failed";
+}
+
+TEST(EngineMapTest, APostponedFetchGoesToTheServerThatReportsANewerMap) {
+  Engine engine(MapOf(5), {.seed = 1});
+  const NodeIndex postponed = FailFirstConnection(engine);
+  EXPECT_EQ(engine.ExpediteMapFetch(), std::nullopt);
+
+  const NodeIndex responder = (postponed + 1) % 5;
+  engine.OnAnswers(responder, {}, 1, 0);
+  EXPECT_EQ(engine.ExpediteMapFetch(), responder);
+  engine.OnMap(nullptr, 0);
+  EXPECT_TRUE(engine.router().AskedInVain(responder));
+  EXPECT_FALSE(engine.router().AskedInVain(postponed));
+}
+
 // One that answers all the time is not asked again and again meanwhile.
 TEST(EngineMapTest, AllServersOfTheFileAreAskedWhileOneAnswers) {
   Engine engine(MapOf(5), {.seed = 1});
