@@ -188,7 +188,7 @@ void Engine::Send(const OperationPtr& operation) {
   }
   const std::optional<NodeIndex> node = NeedsLeader(*operation)
                                             ? router_.Target(operation->group)
-                                            : Reader(*operation);
+                                            : Reader(operation);
   if (!node) {
     operation->last_problem =
         absl::StrCat("the cluster map has no group ", operation->group.value());
@@ -196,32 +196,36 @@ void Engine::Send(const OperationPtr& operation) {
     Retry(operation, false);
     return;
   }
-  while (operation->attempts.size() >= kMaxAttempts) {
-    DropAttempt(operation->attempts.front(), false);
-  }
   if (std::exchange(operation->tried, true) && !operation->for_engine) {
     ++stats_.retries;
   }
-  const uint64_t tag = next_tag_++;
-  attempts_.emplace(tag, Attempt{operation, *node, operation->identity, false});
-  operation->attempts.push_back(tag);
+  AddAttempt(operation, *node);
   operation->phase = Phase::kTrying;
   operation->probes = operation->request.IsRedisBatch() && !InDoubt(*operation);
   operation->next_step =
       now_ + Patience(*operation) / (operation->probes ? 3 : 1);
   ArmNext(operation);
-  NodeQueue& queue = QueueOf(*node);
-  queue.tags.push_back(tag);
-  ++queue.alive;
-  if (operation->request.wait_ms == 0) {
-    queue.silent_since = std::min(queue.silent_since, now_);
-  }
-  Announce(*node);
   if (std::exchange(has_sent_, true) || !NeedsLeader(*operation)) return;
   for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
     const NodeIndex member = *router_.Member(operation->group, n);
     if (member != *node) effects_.connect.push_back(member);
   }
+}
+
+void Engine::AddAttempt(const OperationPtr& operation, NodeIndex node) {
+  while (operation->attempts.size() >= kMaxAttempts) {
+    DropAttempt(operation->attempts.front(), false);
+  }
+  const uint64_t tag = next_tag_++;
+  attempts_.emplace(tag, Attempt{operation, node, operation->identity, false});
+  operation->attempts.push_back(tag);
+  NodeQueue& queue = QueueOf(node);
+  queue.tags.push_back(tag);
+  ++queue.alive;
+  if (operation->request.wait_ms == 0) {
+    queue.silent_since = std::min(queue.silent_since, now_);
+  }
+  Announce(node);
 }
 
 // Sends again, now or after a pause. `hop`: a leader was named.

@@ -230,6 +230,7 @@ class Engine {
     bool connected = false;
     bool lost = false;              // or could not be connected, since it was
     Instant shunned_until = 0;      // by reads that any replica may answer
+    bool retried = false;           // its next response resets shunned_until
     Instant silent_since = kNever;  // the first request since its last answer
     bool hangs = false;  // connected, but left after short requests timed out
     std::string rejection;  // of the last attempt to connect
@@ -288,6 +289,7 @@ class Engine {
   void LeaveSilent(raft::GroupId group, NodeIndex node);
 
   // Attempts (engine.cc).
+  void AddAttempt(const OperationPtr& operation, NodeIndex node);
   void DropAttempt(uint64_t tag, bool refused);
   void DropAttempts(const OperationPtr& operation);
   NodeQueue& QueueOf(NodeIndex node);
@@ -348,8 +350,8 @@ class Engine {
   void MaybeFetchMap();
   // A member of the group for a read that any of them may answer: one after
   // the other, those of the client's zone first, without those that have failed
-  // recently.
-  std::optional<NodeIndex> Reader(const Operation& read);
+  // and not responded since. Those get a copy of a read once per kShun.
+  std::optional<NodeIndex> Reader(const OperationPtr& read);
   void Shun(NodeIndex node) { QueueOf(node).shunned_until = now_ + kShun; }
   void Count(const Operation& operation);
   void Log(int level, std::string text);

@@ -106,6 +106,7 @@ void Engine::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
   NodeQueue& queue = QueueOf(node);
   queue.silent_since = kNever;
   queue.hangs = false;
+  if (std::exchange(queue.retried, false)) queue.shunned_until = 0;
   if (map_epoch > router_.epoch()) WantMap(map_epoch, node);
   if (effects_.done.empty()) effects_.done.reserve(answers.size());
   for (kv::Result& answer : answers) OnAnswer(node, std::move(answer));

@@ -40,9 +40,9 @@ void Engine::Log(int level, std::string text) {
     effects_.log.push_back({level, std::move(text)});
 }
 
-std::optional<NodeIndex> Engine::Reader(const Operation& read) {
-  const raft::GroupId group = read.group;
-  if (pending_ == 1 || read.request.IsPaged() ||
+std::optional<NodeIndex> Engine::Reader(const OperationPtr& read) {
+  const raft::GroupId group = read->group;
+  if (pending_ == 1 || read->request.IsPaged() ||
       ++reads_of_turn_ == kReadsPerReplica) {
     reads_of_turn_ = 0;
     ++reader_turn_;
@@ -52,10 +52,14 @@ std::optional<NodeIndex> Engine::Reader(const Operation& read) {
     for (size_t left = router_.MemberCount(group); left > 0;
          --left, ++reader_turn_) {
       const auto node = router_.Member(group, reader_turn_);
-      if (QueueOf(*node).shunned_until <= now_ &&
-          (!in_zone || router_.ZoneOf(*node) == options_.zone)) {
-        return node;
-      }
+      if (in_zone && router_.ZoneOf(*node) != options_.zone) continue;
+      NodeQueue& queue = QueueOf(*node);
+      if (queue.shunned_until == 0) return node;
+      if (queue.shunned_until > now_) continue;
+      // Waiting for a server that is still frozen would cost a timeout.
+      queue.retried = true;
+      Shun(*node);
+      AddAttempt(read, *node);
     }
   }
   // All have failed: the next try goes to another.

@@ -1253,7 +1253,7 @@ TEST_F(EngineTest, StaleReadsLeaveOutWhoHasFailed) {
     auto operation = std::make_shared<Operation>(std::move(request));
     operation->deadline = now_ + 5 * kSecond;
     EXPECT_EQ(engine_.Submit(operation, now_), KV739_OK);
-    const Sent sent = TakeOne();
+    const Sent sent = Take().at(0);
     Deliver(sent, Ok(sent));
     return sent.node;
   };
@@ -1269,6 +1269,55 @@ TEST_F(EngineTest, StaleReadsLeaveOutWhoHasFailed) {
   Advance(kShun);
   for (int i = 0; i < 5; ++i) nodes.insert(read());
   EXPECT_TRUE(nodes.contains(3));
+}
+
+class FrozenServersTest : public EngineTest {
+ protected:
+  FrozenServersTest() : EngineTest(100) {}
+
+  // Makes sequential stale reads, of 1 ms each, while the first `frozen`
+  // servers of every group do not respond. Returns the servers that did.
+  std::multiset<NodeIndex> ReadFor(Instant time, NodeIndex frozen) {
+    std::multiset<NodeIndex> responders;
+    std::shared_ptr<Operation> read;
+    for (const Instant end = now_ + time; now_ < end; Advance(kMillisecond)) {
+      if (read == nullptr) {
+        kv::Request request;
+        request.key = std::to_string(now_);
+        request.stale = true;
+        read = std::make_shared<Operation>(std::move(request));
+        read->deadline = now_ + 5 * kSecond;
+        EXPECT_EQ(engine_.Submit(read, now_), KV739_OK);
+      }
+      for (const Sent& sent : Take()) {
+        if (sent.node % 5 < frozen) {
+          ++unanswered_;
+          continue;
+        }
+        Deliver(sent, Ok(sent));
+        responders.insert(sent.node);
+        if (sent.out.operation == read) read = nullptr;
+      }
+    }
+    return responders;
+  }
+
+  int unanswered_ = 0;
+};
+
+TEST_F(FrozenServersTest, StaleReadsWaitForEachOnlyOnce) {
+  ReadFor(80 * kSecond, 2);  // long enough to try all 40
+  unanswered_ = 0;
+  EXPECT_EQ(ReadFor(20 * kSecond, 2).size(), 20'000);
+  EXPECT_LE(unanswered_, 40 * (20 * kSecond / kShun));
+}
+
+TEST_F(FrozenServersTest, StaleReadsReturnToThoseThatRecover) {
+  ReadFor(80 * kSecond, 2);
+  const auto responders = ReadFor(2 * kShun, 1);
+  for (NodeIndex node = 1; node < 100; node += 5) {
+    EXPECT_GT(responders.count(node), 10) << "server " << node;
+  }
 }
 
 // ---- what it tells ----
