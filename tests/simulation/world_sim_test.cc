@@ -86,14 +86,6 @@ TEST_F(WorldTest, AnInterruptedBackupDoesNotRetryAfterItsExit) {
   EXPECT_GT(Run(options).points, 0u);
 }
 
-// The leader confirms a read, and steps down while its store is stalled.
-TEST_F(WorldTest, AFormerLeaderDoesNotReadAKeyThatWasDue) {
-  Options options;
-  options.seed = 283230320738;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).expired, 0u);
-}
-
 // An append meets an intent, which is resolved after a restore has begun.
 TEST_F(WorldTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
   Options options;

@@ -111,6 +111,26 @@ TEST_F(DataModelHostTest, AQueuedScanOmitsTheFirstExpiringKeyOfItsGroup) {
   EXPECT_TRUE(result.page->entries.empty());
 }
 
+// The leader confirms a read, and steps down while its store is stalled.
+TEST_F(DataModelHostTest, AFormerLeaderDoesNotReadAKeyThatWasDue) {
+  Start();
+  const std::string key = KeyIn(0);
+  const int leader = cluster_->ElectLeader(Group(0));
+  cluster_->engine(leader)->stalled = true;
+  Send({Write(Action::kPut, key, "v", 5)});
+  cluster_->Settle();
+  cluster_->clock().Advance(10'000'000);
+  const uint64_t get = Send({{Action::kGet, key}});
+  cluster_->Settle();
+  cluster_->Isolate(leader, true);
+  cluster_->Tick(100);
+  ASSERT_FALSE(Answered(get));
+  cluster_->engine(leader)->stalled = false;
+  const kv::Result result = Await(get);
+  EXPECT_FALSE(result.found);
+  EXPECT_EQ(result.code, kv::Code::kNotLeader);
+}
+
 TEST_F(DataModelHostTest, BelowTheFeatureLevelNothingIsWritten) {
   Start({}, kv::kRequestLevel);
   EXPECT_THAT(Put("k", "v", 5).message,
