@@ -286,6 +286,7 @@ class BufferedEngine : public Engine {
   }
   absl::Status Compact() override { return below_->Compact(); }
   void StopCompacting() override { below_->StopCompacting(); }
+  void DeleteObsoleteFiles() override { below_->DeleteObsoleteFiles(); }
 
   // Of an ingestion below. The range is there alone by then.
   absl::Status Commit(const DeletedRange& range, Ingestion* ingestion) {

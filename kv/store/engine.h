@@ -229,6 +229,9 @@ class Engine {
   virtual absl::Status Compact() { return absl::OkStatus(); }
   // Makes a running Compact() and all later ones return CANCELLED soon.
   virtual void StopCompacting() {}
+  // Deletes files that a compaction replaced while a read was using them. Call
+  // it regularly, from one thread. Cheap unless a compaction has ended.
+  virtual void DeleteObsoleteFiles() {}
 
   // Durable copy of `key` after a crash: what a Get would find if the process
   // died now. Tells how much of the log must be kept.

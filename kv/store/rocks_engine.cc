@@ -41,6 +41,7 @@
 #include "kv/store/rocks_read_watch.h"
 #include "kv/store/rocks_support.h"
 #include "kv/store/rocks_view.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -216,6 +217,23 @@ class RocksEngine : public Engine {
 
   void StopCompacting() override { room_->Stop(); }
 
+  // If a point read is the last user of a file, RocksDB deletes it only after
+  // the next flush or compaction, and an idle or full store has neither.
+  void DeleteObsoleteFiles() override {
+    if (KV739_PLANTED(D7_point_read_keeps_replaced_files)) return;
+    // After an error, RocksDB itself disables and enables deletions.
+    if (!errors_->error().ok()) return;
+    const uint64_t compactions = errors_->compactions();
+    uint64_t total = 0;
+    db_->GetIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &total);
+    const std::pair state(compactions, total - std::min(total, file_bytes()));
+    if (std::exchange(state_at_deletion_, state) == state) return;
+    // Enabling deletions makes RocksDB look for obsolete files.
+    if (db_->DisableFileDeletions().ok()) {
+      db_->EnableFileDeletions(/*force=*/false).PermitUncheckedError();
+    }
+  }
+
   absl::StatusOr<bool> GetDurable(absl::string_view key,
                                   std::string* value) const override {
     rocksdb::ReadOptions options;
@@ -273,6 +291,8 @@ class RocksEngine : public Engine {
   const int max_files_for_writes_ = max_direct_files_ + (low_memory_ ? 0 : 4);
   rocksdb::WriteOptions write_options_;
   mutable RocksMultiGet multi_get_;
+  // The number of compactions, and the bytes of replaced files still in use.
+  std::pair<uint64_t, uint64_t> state_at_deletion_;
   RangeSet ingested_ranges_;
   std::atomic<uint64_t> ingestions_{0};
   std::mutex cleaned_mutex_;

@@ -93,13 +93,14 @@ void RocksErrors::CountCompaction() {
   wake_.notify_all();
 }
 
+uint64_t RocksErrors::compactions() const {
+  const std::lock_guard lock(mutex_);
+  return compactions_;
+}
+
 void RocksErrors::WaitForCompactions(absl::FunctionRef<bool()> behind) {
   while (true) {
-    uint64_t seen = 0;
-    {
-      const std::lock_guard lock(mutex_);
-      seen = compactions_;
-    }
+    const uint64_t seen = compactions();
     if (!behind()) return;
     std::unique_lock lock(mutex_);
     wake_.wait(lock, [&] {

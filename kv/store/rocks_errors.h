@@ -46,6 +46,7 @@ class RocksErrors : public rocksdb::EventListener {
 
   // Wakes that call after a compaction that RocksDB does not report.
   void CountCompaction();
+  uint64_t compactions() const;  // that have ended
 
   // ABORTED: the disk has room again, and the store must be opened anew.
   absl::Status error() const;

@@ -96,8 +96,11 @@ void ReclaimPolicy::OnCompacted(bool complete) {
                        static_cast<double>(state_.file_bytes);
   const bool failed =
       !complete || (expected_bytes_ > 0 && freed < expected_bytes_ / 2);
+  // Even after a success, a view may have held up to half of the garbage.
+  const bool may_be_partial =
+      expected_bytes_ > 0 && !KV739_PLANTED(D7_partial_compaction_is_final);
   changed_ = state_.written_bytes != estimated_.written_bytes ||
-             (failed && failures_ < kReclaimRetries);
+             (failed ? failures_ < kReclaimRetries : may_be_partial);
   failures_ = failed ? std::min(failures_ + 1, kReclaimRetries) : 0;
 }
 

@@ -57,6 +57,7 @@ void SpaceReclaimer::Work() {
         lock, kReclaimTick, [this] { return stopping_ || !requests_.empty(); });
     if (stopping_) return;
     lock.unlock();
+    parts_.engine->DeleteObsoleteFiles();
     policy.Observe(ReadState());
     parts_.trim_wal(policy.ShouldTrimWal());
     if (requested) {

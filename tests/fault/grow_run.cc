@@ -91,6 +91,16 @@ uint64_t BytesBelow(const std::string& directory) {
   return error ? UINT64_MAX : bytes;
 }
 
+void PrintFiles(const std::string& directory) {
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator it(directory, error), end;
+       !error && it != end; it.increment(error)) {
+    std::error_code gone;
+    const uintmax_t size = it->file_size(gone);
+    if (!gone) std::printf("%10ju %s\n", size, it->path().c_str());
+  }
+}
+
 class Run {
  public:
   explicit Run(const Options& options)
@@ -219,7 +229,10 @@ class Run {
         "largest WAL %.1f MiB\n",
         absl::ToDoubleSeconds(absl::Now() - begin), mib(data), mib(store),
         mib(wal));
-    return reclaimed || Fail("the disks hold more than the data needs");
+    if (reclaimed) return true;
+    for (int i = 0; i < cluster_.size(); ++i) PrintFiles(cluster_.data_dir(i));
+    return Fail("the disks hold more than the data needs\n" +
+                cluster_.LogTails());
   }
 
   // Of each slot; empty when nobody says.

@@ -7,10 +7,12 @@
 #include <array>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -48,6 +50,7 @@ class WatchedDisk : public rocksdb::FileSystemWrapper {
 
   bool counting = false;  // while one thread reads; many open the files
   int waits = 0;
+  std::function<void()> during_next_read;
   uint64_t free_bytes = uint64_t{1} << 40;
 
  private:
@@ -60,6 +63,14 @@ class WatchedDisk : public rocksdb::FileSystemWrapper {
                       IODebugContext* /*debug*/) override {
       if (disk_->counting) disk_->ordered_.emplace(this, offset);
       return IOStatus::OK();
+    }
+    IOStatus Read(uint64_t offset, size_t size, const IOOptions& options,
+                  rocksdb::Slice* result, char* scratch,
+                  IODebugContext* debug) const override {
+      if (disk_->during_next_read) {
+        std::thread(std::exchange(disk_->during_next_read, nullptr)).join();
+      }
+      return target()->Read(offset, size, options, result, scratch, debug);
     }
     IOStatus MultiRead(rocksdb::FSReadRequest* blocks, size_t count,
                        const IOOptions& options,
@@ -130,6 +141,13 @@ class RocksDiskTest : public ::testing::Test {
       EXPECT_EQ(values[n].bytes(), model_.at(keys[n]));
     }
   }
+  uint64_t TableBytesOnDisk() const {
+    uint64_t bytes = 0;
+    for (const auto& file : std::filesystem::directory_iterator(dir_.path())) {
+      if (file.path().extension() == ".sst") bytes += file.file_size();
+    }
+    return bytes;
+  }
 
   TempDir dir_;
   std::shared_ptr<WatchedDisk> disk_ = std::make_shared<WatchedDisk>();
@@ -150,6 +168,24 @@ TEST_F(RocksDiskTest, ABlockThatIsOnlyOrderedLetsNoOlderValueThrough) {
   Fill();
   for (const size_t step : {0U, 1U, 2U, 17U, 113U, 1000U}) {
     for (size_t first = 0; first < kKeys; first += 643) ReadCold(first, step);
+  }
+}
+
+TEST_F(RocksDiskTest, DeletesFilesThatWereReplacedDuringARead) {
+  for (const bool also_during_read : {false, true}) {
+    Fill();
+    Open();
+    disk_->during_next_read = [&] {
+      EXPECT_TRUE(engine_->Compact().ok());
+      if (also_during_read) engine_->DeleteObsoleteFiles();
+      EXPECT_GT(TableBytesOnDisk(), engine_->file_bytes());
+    };
+    std::string value;
+    ASSERT_TRUE(engine_->Get(Key(1), &value).value());
+    ASSERT_FALSE(disk_->during_next_read);
+    EXPECT_EQ(value, model_.at(Key(1)));
+    engine_->DeleteObsoleteFiles();
+    EXPECT_EQ(TableBytesOnDisk(), engine_->file_bytes());
   }
 }
 

@@ -18,11 +18,11 @@ class ReclaimPolicyTest : public ::testing::Test {
       if (!policy_.OnEstimate(garbage_)) continue;
       ++compactions_;
       state_.now += compaction_time_;
-      if (!held_by_view_) {
-        state_.file_bytes = static_cast<uint64_t>(
-            static_cast<double>(state_.file_bytes) * (1 - garbage_.share));
-        garbage_ = {};
-      }
+      const double held = garbage_.share * held_by_view_;
+      const double left = 1 - garbage_.share + held;
+      state_.file_bytes =
+          static_cast<uint64_t>(static_cast<double>(state_.file_bytes) * left);
+      garbage_ = {.share = held / left};
       policy_.Observe(state_);
       policy_.OnCompacted(true);
     }
@@ -32,7 +32,7 @@ class ReclaimPolicyTest : public ::testing::Test {
   ReclaimPolicy policy_{state_};
   kv::Garbage garbage_;
   absl::Duration compaction_time_;
-  bool held_by_view_ = false;
+  double held_by_view_ = 0;  // share of the garbage
   int estimates_ = 0;
   int compactions_ = 0;
 };
@@ -42,7 +42,18 @@ TEST_F(ReclaimPolicyTest, CompactsOnceAfterARestartAndThenRests) {
   Pass(20);
   EXPECT_EQ(compactions_, 1);
   Pass(10'000);
-  EXPECT_EQ(estimates_, 1);
+  EXPECT_EQ(compactions_, 1);
+  EXPECT_EQ(estimates_, 2);  // the second finds nothing left
+}
+
+TEST_F(ReclaimPolicyTest, CompactsAgainIfAViewHeldPartOfTheGarbage) {
+  garbage_.share = 0.9;
+  held_by_view_ = 0.4;
+  Pass(20);
+  ASSERT_EQ(compactions_, 1);
+  held_by_view_ = 0;
+  Pass(20);
+  EXPECT_EQ(compactions_, 2);
 }
 
 TEST_F(ReclaimPolicyTest, TheThresholdFallsWithTheWriteLoad) {
@@ -84,7 +95,7 @@ TEST_F(ReclaimPolicyTest, AFullDiskPausesBrieflyAfterALongCompaction) {
 
 TEST_F(ReclaimPolicyTest, RetriesAreBounded) {
   garbage_.share = 0.5;
-  held_by_view_ = true;
+  held_by_view_ = 1;
   Pass(10'000);
   const int attempts = compactions_;
   EXPECT_GT(attempts, 1);
