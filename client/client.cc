@@ -53,7 +53,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
   chosen.seed = Seed();
   chosen.zone = options.zone;
   chosen.key_namespace = options.key_namespace;
-  chosen.keeps_read_token = options.local_link == nullptr;
+  chosen.inside_server = options.local_link != nullptr;
   if (options.connect_timeout_ms >= 0) {
     chosen.connect_timeout = options.connect_timeout_ms * kMillisecond;
   }
@@ -321,6 +321,7 @@ void Client::TellThoseThatWait(Effects* effects) {
 
 void Client::Perform(Effects effects) {
   while (true) {
+    for (NodeIndex node : effects.disconnect) LinkTo(node)->Disconnect();
     for (NodeIndex node : effects.send) LinkTo(node)->Pump();
     for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
     if (effects.fetch_map) FetchMap(*effects.fetch_map, Now() + kMaxMapDelay);
@@ -667,7 +668,21 @@ kv::ClusterMap Client::KnownMap() {
 void Client::LearnMap(kv::ClusterMap map, const std::string& from) {
   const std::lock_guard lock(mutex_);
   engine_.LearnMap(std::move(map), from);
-  NoteActivity();
+  WakeIfAsleep();  // the next tick performs the effects
+}
+
+std::optional<kv::ClusterIdentity> Client::Cluster() {
+  const std::lock_guard lock(mutex_);
+  return engine_.router().cluster();
+}
+
+void Client::AdoptIfNew(const kv::ClusterIdentity& cluster) {
+  TellEngine([&](Engine& engine) { engine.AdoptIfNew(cluster); });
+}
+
+bool Client::IsConnected(absl::string_view address) {
+  const std::lock_guard lock(mutex_);
+  return engine_.IsConnected(address);
 }
 
 void Client::LearnLeader(raft::GroupId group, absl::string_view address) {
@@ -682,27 +697,17 @@ bool Client::PauseFor(std::chrono::milliseconds time) {
 
 void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
                    const std::string& name) {
-  Effects effects;
-  uint64_t left = 0;
-  {
+  if (map == nullptr) {
     const std::lock_guard lock(mutex_);
-    const uint64_t before = engine_.router().map().generation;
-    if (map == nullptr) dns_.Request();
-    engine_.OnMap(std::move(map), Now(), name);
-    NoteActivity();
-    if (engine_.router().HasLeft(before)) left = before;
-    effects = TakeEffects();
+    dns_.Request();
   }
-  if (left != 0) {
-    for (Link* link : Links()) link->LeaveGeneration(left);
-  }
-  Perform(std::move(effects));
+  TellEngine(
+      [&](Engine& engine) { engine.OnMap(std::move(map), Now(), name); });
 }
 
-// OnConnected() follows, and performs the effects.
-bool Client::OnGeneration(uint64_t generation) {
-  const std::lock_guard lock(mutex_);
-  return engine_.OnGeneration(generation, Now());
+void Client::OnHello(NodeIndex node,
+                     std::optional<kv::ClusterIdentity> cluster) {
+  TellEngine([&](Engine& engine) { engine.OnHello(node, cluster, Now()); });
 }
 
 }  // namespace kv739::client

@@ -158,6 +158,11 @@ class Client final : public Runtime, private Link::Owner {
   kv::ClusterMap KnownMap();
   // `from`: the address of the server that gave it.
   void LearnMap(kv::ClusterMap map, const std::string& from);
+  // None until it has adopted one.
+  std::optional<kv::ClusterIdentity> Cluster() override;
+  // As in Engine.
+  void AdoptIfNew(const kv::ClusterIdentity& cluster);
+  bool IsConnected(absl::string_view address);
   void LearnLeader(raft::GroupId group, absl::string_view address);
   // Lets time pass; false, and sooner, when the client is being closed.
   bool PauseFor(std::chrono::milliseconds time);
@@ -244,7 +249,8 @@ class Client final : public Runtime, private Link::Owner {
   void OnRejected(NodeIndex node, const std::string& why) override;
   void OnMap(std::unique_ptr<kv::ClusterMap> map,
              const std::string& name) override;
-  bool OnGeneration(uint64_t generation) override;
+  void OnHello(NodeIndex node,
+               std::optional<kv::ClusterIdentity> cluster) override;
   std::optional<raft::GroupId> FirstGroup(NodeIndex node) override;
   void OnOtherLeader(NodeIndex node, raft::GroupId group,
                      const std::string& leader) override;

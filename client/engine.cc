@@ -196,6 +196,8 @@ void Engine::Send(const OperationPtr& operation) {
     Retry(operation, false);
     return;
   }
+  AskForHellos(operation->group);
+  if (AvoidsStranger(operation, *node)) return;
   if (std::exchange(operation->tried, true) && !operation->for_engine) {
     ++stats_.retries;
   }
@@ -205,11 +207,6 @@ void Engine::Send(const OperationPtr& operation) {
   operation->next_step =
       now_ + Patience(*operation) / (operation->probes ? 3 : 1);
   ArmNext(operation);
-  if (std::exchange(has_sent_, true) || !NeedsLeader(*operation)) return;
-  for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
-    const NodeIndex member = *router_.Member(operation->group, n);
-    if (member != *node) effects_.connect.push_back(member);
-  }
 }
 
 void Engine::AddAttempt(const OperationPtr& operation, NodeIndex node) {
@@ -301,6 +298,10 @@ void Engine::OnTimer(const OperationPtr& operation) {
   const uint64_t tag = operation->attempts.back();
   const Attempt& attempt = attempts_.at(tag);
   const NodeIndex node = attempt.node;
+  if (IsVoting() && !Admits(node)) {  // it has answered, but others have not
+    operation->next_step = now_ + kFirstTryTimeout;
+    return ArmNext(operation);
+  }
   Note(
       operation.get(), node,
       absl::StrCat(router_.AddressOf(node),
@@ -343,7 +344,7 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
   if (operation->prefix_bytes > 0 && operation->result.page != nullptr) {
     RemoveKeyPrefix(key_prefix_, operation->result.page.get());
   }
-  if (options_.keeps_read_token) {
+  if (!options_.inside_server) {
     read_token_.Observe(operation->request, operation->result,
                         operation->function, operation->slot, operation->mark);
   }
@@ -478,6 +479,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
 
 void Engine::Tick(Instant now) {
   now_ = now;
+  if (IsVoting() && now >= vote_ends_) EndVote();
   for (const OperationPtr& operation : timers_.Advance(now)) {
     if (operation->phase != Phase::kDone) OnTimer(operation);
   }
@@ -574,6 +576,7 @@ void Engine::DropAttempts(const OperationPtr& operation) {
 
 std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
   std::vector<Outgoing> batch;
+  if (!Admits(node)) return batch;
   NodeQueue& queue = QueueOf(node);
   batch.reserve(std::min(queue.alive, kMaxBatchOperations));
   size_t bytes = 0;
@@ -627,6 +630,11 @@ void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
   lost.silent_since = kNever;
   lost.hangs = false;
   lost.rejection.clear();
+  FailAttempts(node, why);
+  CountVote(node);
+}
+
+void Engine::FailAttempts(NodeIndex node, absl::string_view why) {
   Shun(node);
   std::vector<uint64_t> broken;
   for (const auto& [tag, attempt] : attempts_) {

@@ -32,16 +32,14 @@
 // 1 MiB or more) is left too; its late answer still counts. If requests end
 // sooner, the member's silence is counted across them.
 //
-// A cluster that is created again has another generation. The engine then takes
+// Requests go only to servers of the cluster that the engine has adopted
+// (engine_identity.cc). When that cluster is created again, the engine takes
 // its map and drops the sessions. The new cluster knows none of them, so writes
 // in doubt end with KV739_E_UNKNOWN.
 //
 // A get with `at_least` is a session read. The engine raises that number to
 // what its ReadToken says, asks any replica, and after a rejection the leader.
 // A range becomes one request for each group (range_merge.h).
-//
-// For its first operation the engine connects to all members of the group, so
-// that the leader is ready when the first member's hello names it.
 //
 // Until the first server was connected, all that are known share the time that
 // there is for this, and an operation ends when it is over. Afterwards servers
@@ -62,6 +60,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
 #include "client/operation.h"
 #include "client/routing.h"
@@ -115,13 +114,14 @@ struct LogLine {
   std::string text;
 };
 
-// What the owner has to do, in any order, without holding its lock.
+// What the owner has to do, without holding its lock.
 struct Effects {
   std::vector<std::shared_ptr<Operation>> done;  // call Finished()
   std::vector<NodeIndex> send;                   // has something to TakeBatch
-  std::vector<NodeIndex> connect;                // may have something soon
-  std::optional<NodeIndex> fetch_map;            // Cluster.GetMap there
-  std::vector<LogLine> log;                      // for whoever wants them
+  std::vector<NodeIndex> disconnect;             // before `send`
+  std::vector<NodeIndex> connect;      // its hello or OnBroken() is awaited
+  std::optional<NodeIndex> fetch_map;  // Cluster.GetMap there
+  std::vector<LogLine> log;            // for whoever wants them
 };
 
 class Engine {
@@ -134,8 +134,9 @@ class Engine {
     Instant connect_timeout = kNever;
     // Reads that any replica may answer prefer the servers of this zone.
     std::string zone = {};
-    // False if the operations are those of many unrelated callers.
-    bool keeps_read_token = true;
+    // It serves many unrelated callers, so it keeps no read token, and it
+    // belongs to the cluster whose maps LearnMap() gets.
+    bool inside_server = false;
     // The name of the namespace that all keys are in (key_scope.h), or "".
     std::string key_namespace = {};
   };
@@ -149,9 +150,12 @@ class Engine {
   std::vector<Outgoing> TakeBatch(NodeIndex node);
   // Operations that have not been taken.
   size_t Waiting(NodeIndex node);
-  // A server has said which generation it has. False: one that this client has
-  // left, and nothing may be sent to it.
-  bool OnGeneration(uint64_t generation, Instant now);
+  // A new connection to the node is open, and nothing was taken for it yet.
+  // `cluster` is none if the server is too old to send a hello.
+  void OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
+               Instant now);
+  // Whether requests for the server of that address have a connection.
+  bool IsConnected(absl::string_view address);
   // The group of the first operation that has not been taken.
   std::optional<raft::GroupId> FirstGroup(NodeIndex node);
   // The node's hello names another server as the group's leader: what is queued
@@ -175,9 +179,9 @@ class Engine {
   void OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
              absl::string_view name = "");
   // A map that came another way, from the server of that address.
-  void LearnMap(kv::ClusterMap map, absl::string_view from = "") {
-    TakeMap(std::move(map), router_.Find(from));
-  }
+  void LearnMap(kv::ClusterMap map, absl::string_view from = "");
+  // The result of a vote that was held another way.
+  void AdoptIfNew(const kv::ClusterIdentity& cluster);
   // The next attempts go there. An unknown address is ignored.
   void LearnLeader(raft::GroupId group, absl::string_view address) {
     if (const auto node = router_.Find(address))
@@ -234,6 +238,9 @@ class Engine {
     Instant silent_since = kNever;  // the first request since its last answer
     bool hangs = false;  // connected, but left after short requests timed out
     std::string rejection;  // of the last attempt to connect
+    std::optional<kv::ClusterIdentity> cluster;  // of the last hello
+    Instant recheck_at = 0;  // when a stranger is connected to again
+    bool reported = false;   // as a stranger, in the log
   };
   struct Session {
     SessionTracker tracker;
@@ -292,11 +299,30 @@ class Engine {
   void AddAttempt(const OperationPtr& operation, NodeIndex node);
   void DropAttempt(uint64_t tag, bool refused);
   void DropAttempts(const OperationPtr& operation);
+  // Sends elsewhere what was queued for the node or is waiting for its answer.
+  void FailAttempts(NodeIndex node, absl::string_view why);
   NodeQueue& QueueOf(NodeIndex node);
   void Announce(NodeIndex node);
   static bool NeedsLeader(const Operation& operation) {
     return !operation.request.stale || operation.needs_leader;
   }
+
+  // Strangers, and the vote of a new client (engine_identity.cc).
+  bool Admits(NodeIndex node);
+  bool IsVoting() const { return !router_.cluster() && !tied_; }
+  // Empty if the node is admitted, or may still be.
+  std::string WhyStranger(NodeIndex node);
+  // True if the operation was retried instead of being sent to `node`.
+  bool AvoidsStranger(const OperationPtr& operation, NodeIndex node);
+  void TurnAwayIfStranger(NodeIndex node);
+  void AskForHellos(raft::GroupId group);
+  void CountVote(NodeIndex answered);
+  void EndVote();
+  void OnClusterChanged();
+  void PollIfOtherCluster(const kv::ClusterIdentity& cluster);
+  // Router::Update(), and what follows from another cluster. `by_link`: the map
+  // came over the connection that carries the requests for `from`.
+  bool TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from, bool by_link);
 
   // Ranges (engine_ranges.cc).
   void BeginRound(const OperationPtr& range);
@@ -343,9 +369,6 @@ class Engine {
   void OnWrongGroup(const OperationPtr& operation, NodeIndex node,
                     uint64_t map_epoch);
   void WantMap(uint64_t epoch, std::optional<NodeIndex> knower = {});
-  // Router::Update(), and what follows from another generation.
-  bool TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from);
-  void PollIfOtherGeneration(uint64_t generation);
   void DoubtMap();
   void MaybeFetchMap();
   // A member of the group for a read that any of them may answer: one after
@@ -367,9 +390,8 @@ class Engine {
   Instant now_ = 0;
   bool closed_ = false;
   bool connected_ = false;  // to any server, at any time
-  bool has_sent_ = false;
-  size_t pending_ = 0;     // operations of callers
-  size_t background_ = 0;  // of those, with Operation::background
+  size_t pending_ = 0;      // operations of callers
+  size_t background_ = 0;   // of those, with Operation::background
   uint64_t next_tag_ = 1;
   absl::flat_hash_map<uint64_t, Attempt> attempts_;
   std::vector<NodeQueue> queues_;
@@ -388,9 +410,14 @@ class Engine {
   std::optional<NodeIndex> map_asked_;   // last
   bool map_doubted_ = false;  // until somebody has answered with a map
   Instant next_doubt_ = 0;
-  // Servers that are still to be asked for the map, because one has another
-  // generation and most must agree.
-  size_t generation_polls_ = 0;
+  // Servers that are still to be asked for the map, because one names another
+  // cluster and most must agree.
+  size_t cluster_polls_ = 0;
+  kv::ClusterVote vote_;
+  Instant vote_ends_ = kNever;  // counts from the first hello
+  bool tied_ = false;
+  absl::flat_hash_set<NodeIndex> asked_;    // for a hello
+  absl::flat_hash_set<NodeIndex> awaited_;  // of those, without an outcome
   std::string key_prefix_;  // of the namespace; empty until it is known
   std::vector<OperationPtr> awaiting_prefix_;
   int maps_without_prefix_ = 0;

@@ -27,46 +27,15 @@ bool DecodeTransactionIn(const kv::Request& request, kv::Result* answer) {
 
 }  // namespace
 
-bool Engine::OnGeneration(uint64_t generation, Instant now) {
-  now_ = now;
-  if (router_.HasLeft(generation)) return false;
-  PollIfOtherGeneration(generation);
-  MaybeFetchMap();
-  return true;
-}
-
-void Engine::PollIfOtherGeneration(uint64_t generation) {
-  if (generation_polls_ > 0 || router_.HasLeft(generation) ||
-      !kv::GenerationsDiffer(generation, router_.map().generation)) {
-    return;
-  }
-  generation_polls_ = router_.node_count();
-  map_wanted_ = true;
-}
-
-bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from) {
-  const uint64_t generation = map.generation;
-  const bool other =
-      kv::GenerationsDiffer(generation, router_.map().generation);
-  if (!router_.Update(std::move(map), from)) {
-    PollIfOtherGeneration(generation);
-    return false;
-  }
-  if (other) {
-    Log(KV739_LOG_WARNING,
-        "the cluster was recreated or recovered: earlier data may be gone, and "
-        "unacknowledged writes have an unknown outcome");
-    KV739_PROBE(client_follows_a_new_generation);
-    generation_polls_ = 0;
-    wanted_epoch_ = 0;
-    DropSessions();
-  }
-  return true;
+bool Engine::IsConnected(absl::string_view address) {
+  const std::optional<NodeIndex> node = router_.Find(address);
+  return node && QueueOf(*node).connected && Admits(*node);
 }
 
 void Engine::OnOtherLeader(NodeIndex node, raft::GroupId group,
                            const std::string& leader, Instant now) {
   now_ = now;
+  if (!WhyStranger(node).empty()) return;
   kv::Result rejection = kv::Failure(
       kv::Code::kNotLeader,
       absl::StrCat("the leader of group ", group.value(), " is ", leader));
@@ -93,7 +62,7 @@ void Engine::OnConnected(NodeIndex node) {
   NodeQueue& queue = QueueOf(node);
   if (std::exchange(queue.connected, true)) return;
   ++stats_.connects;
-  queue.shunned_until = 0;
+  if (WhyStranger(node).empty()) queue.shunned_until = 0;
   Log(KV739_LOG_INFO,
       absl::StrCat(router_.AddressOf(node), std::exchange(queue.lost, false)
                                                 ? " is connected again"
@@ -394,9 +363,18 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
   // Without anybody who waits there is no hurry to find another server.
   if (got || pending_ == 0) map_doubted_ = false;
   if (map_asked_ && !got) router_.GaveNoMap(*map_asked_);
-  if (map_asked_ && !name.empty()) router_.Named(*map_asked_, name);
   if (!got && map_knower_ == map_asked_) map_knower_.reset();
-  const bool newer = got && TakeMap(std::move(*map), map_asked_);
+  if (got && !router_.cluster() && !vote_.empty()) {  // hellos decide first
+    map_wanted_ = true;
+    next_map_fetch_ = now_ + kMapPause;
+    return;
+  }
+  if (got && map_asked_ && !name.empty() &&
+      (!router_.cluster() || router_.cluster()->id == map->cluster_id)) {
+    router_.Named(*map_asked_, name);
+  }
+  const bool newer =
+      got && TakeMap(std::move(*map), map_asked_, /*by_link=*/true);
   if (got && router_.Undecided()) {
     map_wanted_ = true;
     return;
@@ -408,7 +386,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
   if (!got || (!newer && wanted_epoch_ > router_.epoch() + 1)) {
     map_wanted_ = wanted_epoch_ > router_.epoch() || map_doubted_;
   }
-  if (generation_polls_ > 0 && --generation_polls_ > 0) map_wanted_ = true;
+  if (cluster_polls_ > 0 && --cluster_polls_ > 0) map_wanted_ = true;
   stray_pause_ = newer ? kFirstBackoff : std::min(2 * stray_pause_, kMapPause);
   if (newer) {
     const size_t servers = router_.map().nodes.size();

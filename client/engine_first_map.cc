@@ -48,6 +48,7 @@ void Engine::AwaitMap(const OperationPtr& operation,
   ArmNext(operation);
   map_wanted_ = true;
   MaybeFetchMap();
+  AskForHellos(raft::kNoGroup);
 }
 
 // Without a map they are correct too, but may go to other servers.

@@ -23,8 +23,9 @@ class Link {
     // the map does not have the address that it is reached at.
     virtual void OnMap(std::unique_ptr<kv::ClusterMap> map,
                        const std::string& name) = 0;
-    // As Engine::OnGeneration().
-    virtual bool OnGeneration(uint64_t generation) = 0;
+    // As Engine::OnHello().
+    virtual void OnHello(NodeIndex node,
+                         std::optional<kv::ClusterIdentity> cluster) = 0;
     // As Engine::FirstGroup() and Engine::OnOtherLeader().
     virtual std::optional<raft::GroupId> FirstGroup(NodeIndex node) = 0;
     virtual void OnOtherLeader(NodeIndex node, raft::GroupId group,
@@ -40,7 +41,7 @@ class Link {
   // Something may be there to take: sends it, now or when there is a
   // connection.
   virtual void Pump() = 0;
-  // Connects in case something is sent soon. The owner hears of no failure.
+  // Connects to get the server's hello, unless there is a connection.
   virtual void ConnectAhead() {}
   // Sends what was held back, and ends what takes too long. To be called every
   // few milliseconds while the client is busy, and every 50 while it waits.
@@ -50,8 +51,8 @@ class Link {
   // Closes the connection if nothing has needed it since the previous call. The
   // owner is not told, and its next request opens a new one.
   virtual void CloseIfUnused() {}
-  // Ends the connection if its server has this generation.
-  virtual void LeaveGeneration(uint64_t /*generation*/) {}
+  // The same at once. The owner is told only if requests were in flight.
+  virtual void Disconnect() {}
   // Ends the connection; none is opened any more.
   virtual void Stop() = 0;
   virtual bool IsOpen() { return false; }

@@ -7,6 +7,7 @@
 #include "client/wire.h"
 #include "kv/cluster/cluster_file.h"
 #include "proto/grpc_channel.h"
+#include "proto/grpc_tls.h"
 
 namespace kv739::client {
 
@@ -209,6 +210,9 @@ void NodeStream::ConnectAnew() {
 
 void NodeStream::Start(Call* call) {
   ConnectAnew();
+  if (const auto cluster = owner_->Cluster()) {
+    call->context.AddMetadata(kClusterMetadata, cluster->ToString());
+  }
   call->rpc =
       grpc::TemplatedGenericStub<v1::OperationBatch, v1::ResultBatch>(channel_)
           .PrepareCall(&call->context, kStream, queue_);

@@ -45,6 +45,8 @@ class StreamOwner {
   virtual std::vector<Outgoing> TakeBatch(NodeIndex node) = 0;
   // Operations that the next batch would have.
   virtual size_t Waiting(NodeIndex node) = 0;
+  // The cluster whose servers may get requests, if that is known.
+  virtual std::optional<kv::ClusterIdentity> Cluster() = 0;
   virtual void OnConnected(NodeIndex node) = 0;
   virtual void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                          uint64_t map_epoch) = 0;

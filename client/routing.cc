@@ -59,62 +59,64 @@ bool Router::HasLeft(uint64_t generation) const {
                    generation) != left_generations_.end();
 }
 
-// One server is not enough: it may be left over from an earlier cluster.
-bool Router::MostServersHaveGeneration(const kv::ClusterMap& map) const {
-  size_t with = 0;
-  size_t ours = 0;
-  for (const auto& [node, said] : said_) {
-    if (said.generation == map.generation) ++with;
-    if (said.generation == map_.generation) ++ours;
-  }
+// Another cluster replaces this one when more than half of its servers report
+// it: one alone may be left over from an earlier cluster. Only a later
+// generation of the same id is known to be meant for the same clients, so any
+// other cluster must also wait until no server reports this one.
+bool Router::Replaces(const kv::ClusterMap& map) const {
+  const auto reports = [this](const kv::ClusterIdentity& cluster) {
+    return static_cast<size_t>(std::ranges::count_if(
+        said_,
+        [&](const auto& said) { return said.second.cluster == cluster; }));
+  };
+  const size_t with = reports(kv::IdentityOf(map));
+  const size_t ours = reports(*cluster_);
+  const bool successor = map.cluster_id == cluster_->id && map.generation != 0;
   // After a recovery, only the survivors can be asked.
-  const bool recovered = map.cluster_id == map_.cluster_id &&
-                         map.epoch >= map_.epoch + kv::kRecoveryJump / 2;
-  const auto servers = static_cast<size_t>(std::count_if(
+  const bool recovered =
+      successor && map.epoch >= map_.epoch + kv::kRecoveryJump / 2;
+  auto servers = static_cast<size_t>(std::count_if(
       map.nodes.begin(), map.nodes.end(), [&](const kv::NodeInfo& node) {
         return node.state != kv::NodeState::kLeft &&
-               (!recovered || map_.FindNode(node.id) != nullptr);
+               (!recovered || !learned_ || map_.FindNode(node.id) != nullptr);
       }));
+  if (!successor) {
+    if (ours > 0 || !AllWereAsked()) return false;
+    servers = std::max(servers, kv::kFew);  // a single server is no majority
+  }
   return with > ours && with * 2 > std::min(servers, sources_.size());
 }
 
 bool Router::Believes(const kv::ClusterMap& map) const {
-  if (HasLeft(map.generation)) return false;
-  if (kv::GenerationsDiffer(map.generation, map_.generation)) {
-    // Only a server's own client gets maps with this field.
-    return map.recovery.Succeeds(map_.generation) ||
-           MostServersHaveGeneration(map);
-  }
-  const bool same = map.cluster_id == map_.cluster_id;
-  if (same && map.epoch > epoch()) return true;
+  const kv::ClusterIdentity theirs = kv::IdentityOf(map);
+  if (HasLeft(theirs.generation)) return false;
+  if (cluster_ && theirs != *cluster_) return Replaces(map);
+  if (map.cluster_id == map_.cluster_id && map.epoch > epoch()) return true;
   if (!learned_ && NamesMostOfTheFile(map)) return true;
   if (Undecided()) return false;
+  if (!learned_ && cluster_) return true;
   size_t with = 0;
   size_t others = 0;
   for (const NodeIndex source : sources_) {
     const auto said = said_.find(source);
-    if (said == said_.end() || said->second.cluster == 0) continue;
-    const uint64_t cluster = said->second.cluster;
-    const uint64_t epoch = said->second.epoch;
-    if (learned_ && cluster == map_.cluster_id && epoch >= map_.epoch) {
-      return false;
-    }
-    ++(cluster == map.cluster_id && epoch <= map.epoch ? with : others);
+    if (said == said_.end() || said->second.cluster.id == 0) continue;
+    const auto& [cluster, epoch] = said->second;
+    if (learned_ && cluster == theirs && epoch >= map_.epoch) return false;
+    ++(cluster == theirs && epoch <= map.epoch ? with : others);
   }
   return learned_ ? with * 2 > sources_.size() : with > others;
 }
 
-bool Router::Undecided() const {
-  return !learned_ &&
-         std::any_of(sources_.begin(), sources_.end(),
-                     [this](NodeIndex node) { return !said_.contains(node); });
+bool Router::AllWereAsked() const {
+  return std::ranges::all_of(
+      sources_, [this](NodeIndex node) { return said_.contains(node); });
 }
 
 bool Router::Update(kv::ClusterMap map, std::optional<NodeIndex> from) {
-  if (from) said_[*from] = {map.cluster_id, map.epoch, map.generation};
+  const kv::ClusterIdentity theirs = kv::IdentityOf(map);
+  if (from) said_[*from] = {theirs, map.epoch};
   if (!Believes(map)) {
-    if (HasLeft(map.generation) ||
-        !kv::GenerationsDiffer(map.generation, map_.generation) ||
+    if (HasLeft(map.generation) || !cluster_ || theirs == *cluster_ ||
         KV739_PLANTED(W1_reused_addresses_are_not_asked)) {
       return false;
     }
@@ -130,20 +132,24 @@ bool Router::Update(kv::ClusterMap map, std::optional<NodeIndex> from) {
     }
     return false;
   }
-  const bool differs = map.cluster_id != map_.cluster_id ||
-                       map.epoch != map_.epoch ||
-                       map.generation != map_.generation;
-  learned_ = true;
-  said_.clear();
-  if (from) said_[*from] = {map.cluster_id, map.epoch, map.generation};
-  if (!differs) return false;
-  if (kv::GenerationsDiffer(map.generation, map_.generation)) {
+  const bool is_new = Replace(std::move(map));
+  if (from) said_[*from] = {theirs, map_.epoch};
+  return is_new;
+}
+
+bool Router::Replace(kv::ClusterMap map) {
+  if (cluster_ && kv::GenerationsDiffer(map.generation, cluster_->generation)) {
     if (left_generations_.size() == kMaxLeftGenerations) {
       left_generations_.erase(left_generations_.begin());
     }
-    left_generations_.push_back(map_.generation);
+    left_generations_.push_back(cluster_->generation);
     past_cutover_.clear();
   }
+  cluster_ = kv::IdentityOf(map);
+  learned_ = true;
+  said_.clear();
+  if (*cluster_ == kv::IdentityOf(map_) && map.epoch == map_.epoch)
+    return false;
   map_ = std::move(map);
   TakeMap();
   return true;
@@ -168,15 +174,15 @@ void Router::Named(NodeIndex node, absl::string_view name) {
 bool Router::ClustersDiffer() const {
   uint64_t first = 0;
   for (const auto& [node, said] : said_) {
-    if (said.cluster == 0) continue;
-    if (first == 0) first = said.cluster;
-    if (said.cluster != first) return true;
+    if (said.cluster.id == 0) continue;
+    if (first == 0) first = said.cluster.id;
+    if (said.cluster.id != first) return true;
   }
   return false;
 }
 
 std::string Router::Explain(NodeIndex node) const {
-  if (!learned_ && ClustersDiffer()) {
+  if (!cluster_ && ClustersDiffer()) {
     return "the servers in the cluster file belong to different clusters";
   }
   const auto address = kv::Address::Parse(AddressOf(node));

@@ -18,6 +18,7 @@
 #include "absl/strings/string_view.h"
 #include "client/operation.h"
 #include "kv/base/types.h"
+#include "kv/cluster/cluster_identity.h"
 #include "kv/cluster/cluster_map.h"
 #include "raft/types.h"
 
@@ -39,6 +40,12 @@ class Router {
   // which member of a group is asked first.
   Router(kv::ClusterMap file_map, uint64_t seed);
 
+  // The cluster that this client belongs to; none until Adopt() or the first
+  // map of a server.
+  const std::optional<kv::ClusterIdentity>& cluster() const { return cluster_; }
+  // For a client without a cluster, and for a cluster's first generation.
+  void Adopt(const kv::ClusterIdentity& cluster) { cluster_ = cluster; }
+
   // Takes the map when it is newer than the one here and is of the same
   // cluster; says whether anything is new. `from`: who gave it.
   //
@@ -47,12 +54,13 @@ class Router {
   // names otherwise. So the first map of a server takes its place when it has
   // the id of the file or names more than half of the file's servers, and
   // otherwise once every server of the file was asked and most of those that
-  // answered gave it. A map that was learned gives way to another cluster's, or
-  // to an older one, when no server gives it any more and more than half give
-  // the other: the cluster was recreated. Another generation needs only more
-  // than half of its servers, and the one that it replaces is never taken
-  // again.
+  // answered gave it. A map that was learned gives way to an older one when no
+  // server gives it any more and more than half give the other. For a cluster
+  // that was recreated or recovered, see Replaces().
   bool Update(kv::ClusterMap map, std::optional<NodeIndex> from = {});
+  // The same without any condition. A generation that the map replaces is never
+  // taken by Update() again.
+  bool Replace(kv::ClusterMap map);
   // DNS now lists these servers, which replace those of the file. If they are
   // different, the effects of Named() end: the servers may have moved.
   void SetFileMap(kv::ClusterMap file_map);
@@ -64,7 +72,7 @@ class Router {
   // and hints that have the name mean `node` from then on.
   void Named(NodeIndex node, absl::string_view name);
   // There is no map of a server yet, and somebody who has not been asked.
-  bool Undecided() const;
+  bool Undecided() const { return !learned_ && !AllWereAsked(); }
   // There is none, and `node` has been asked.
   bool AskedInVain(NodeIndex node) const {
     return !learned_ && said_.contains(node);
@@ -121,7 +129,9 @@ class Router {
     return it == index_.end() ? std::nullopt : std::optional(it->second);
   }
   size_t node_count() const { return addresses_.size(); }
-  // Some node to ask for the map: all of MapSources() in turn.
+  // The nodes of MapSources().
+  const std::vector<NodeIndex>& sources() const { return sources_; }
+  // Some node to ask for the map: all of them in turn.
   NodeIndex NextForMap();
 
  private:
@@ -134,7 +144,8 @@ class Router {
   std::optional<NodeIndex> Intern(absl::string_view address);
   void TakeMap();
   bool Believes(const kv::ClusterMap& map) const;
-  bool MostServersHaveGeneration(const kv::ClusterMap& map) const;
+  bool Replaces(const kv::ClusterMap& map) const;
+  bool AllWereAsked() const;
   const kv::SlotMove* MoveOf(kv::Slot slot) const;
   bool NamesMostOfTheFile(const kv::ClusterMap& map) const;
   // The servers of the file gave maps of several clusters.
@@ -143,12 +154,12 @@ class Router {
 
   kv::ClusterMap file_map_;
   kv::ClusterMap map_;
+  std::optional<kv::ClusterIdentity> cluster_;
   bool learned_ = false;  // map_ or its like came from a server
   // What servers said when they were last asked, since map_ was taken.
   struct Said {
-    uint64_t cluster = 0;  // 0: nothing
+    kv::ClusterIdentity cluster;  // id 0: nothing
     uint64_t epoch = 0;
-    uint64_t generation = 0;
   };
   absl::flat_hash_map<NodeIndex, Said> said_;
   std::vector<uint64_t> left_generations_;  // the latest kMaxLeftGenerations

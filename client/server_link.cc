@@ -33,9 +33,6 @@ constexpr int kMaxSlowness = 8;
 // continues for this many timeouts, each of which only sends requests
 // elsewhere.
 constexpr int kMaxHandshakeTimeouts = 8;
-// Connecting ahead saves two round trips, and costs a handshake for each
-// server.
-constexpr Instant kFarRoundTrip = 2 * kMillisecond;
 constexpr Instant kSpareLifetime = 500 * kMillisecond;
 // How long a connection that is being replaced waits for its answers.
 constexpr Instant kDrainTimeout = 500 * kMillisecond;
@@ -49,9 +46,6 @@ constexpr size_t kMaxReadBytes = 256 << 10;
 // given up when it takes nothing for so long.
 constexpr int kAskAfterSeconds = 10;
 constexpr int kMaxUntakenMs = 10'000;
-constexpr char kEarlierCluster[] =
-    "it belongs to an earlier cluster at the same addresses, which this client "
-    "has left; open a new client to use that cluster";
 constexpr char kEnded[] = "the connection was closed";
 
 void Set(int fd, int level, int option, int value) {
@@ -76,13 +70,6 @@ int ErrorOf(int fd) {
   socklen_t size = sizeof error;
   (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size);
   return error;
-}
-
-bool IsFar(int fd) {
-  tcp_info info = {};
-  socklen_t size = sizeof info;
-  (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size);
-  return info.tcpi_rtt * kMillisecond / 1000 >= kFarRoundTrip;
 }
 
 // Between half of `pause` and all of it. The clock's last digits differ enough
@@ -127,7 +114,6 @@ struct ServerLink::Connection : SendGate {
   bool wants_map = false;  // to be asked for
   bool keeps = false;      // `writer` has a rest that the socket did not take
   std::string why;
-  uint64_t generation = 0;      // of the server
   int timeouts = 0;             // of its TLS handshake
   Instant give_up_at = kNever;  // unless there is a connection by then
   Instant map_by = kNever;      // asked for, and an answer is due
@@ -155,7 +141,7 @@ struct ServerLink::Connection : SendGate {
 // What was read, for those who are told of it.
 struct ServerLink::Arrived {
   bool greeted = false;
-  uint64_t generation = 0;
+  kv::ClusterIdentity cluster;
   std::string leader;
   bool has_results = false;
   std::vector<kv::Result> answers;
@@ -533,15 +519,9 @@ void ServerLink::OnConnected(Connection* connection) {
     TryNext(connection);
     return;
   }
-  const bool far = IsFar(fd);
   bool with_tls = false;
   {
-    std::unique_lock lock(mutex_);
-    if (connection->spare && !far) {
-      connection->drained = true;
-      lock.unlock();
-      return Break(connection, kEnded);
-    }
+    const std::lock_guard lock(mutex_);
     connection->give_up_at += kConnectTimeout * (slowness_ - 1);
     with_tls = with_tls_;
     if (with_tls) connection->tls_generation = security_->tls->generation();
@@ -705,7 +685,7 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       connection->parser.KeepLargeBuffer();
       connection->server_level = hello.feature_level();
       arrived->greeted = true;
-      arrived->generation = hello.generation();
+      arrived->cluster = {hello.cluster_id(), hello.generation()};
       arrived->leader = std::move(*hello.mutable_leader());
       return absl::OkStatus();
     }
@@ -733,16 +713,12 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
 
 void ServerLink::Tell(Connection* connection, Arrived arrived) {
   if (arrived.greeted) {
-    if (!owner_->OnGeneration(arrived.generation)) {
-      Break(connection, kEarlierCluster);
-      return;
-    }
+    owner_->OnHello(node_, arrived.cluster);
     if (connection->group && !arrived.leader.empty()) {
       owner_->OnOtherLeader(node_, *connection->group, arrived.leader);
     }
     {
       const std::lock_guard lock(mutex_);
-      connection->generation = arrived.generation;
       connection->state = Connection::State::kOpen;
       connection->give_up_at =
           connection->spare ? Now() + kSpareLifetime : kNever;
@@ -828,7 +804,10 @@ void ServerLink::Release(Connection* connection) {
     const std::lock_guard lock(mutex_);
     if (--connection->holders > 0) return;
     ended = std::move(connection_);
-    ended->drained |= ended->spare;
+    // The owner awaits the outcome of a connection that is only for a hello.
+    ended->drained |=
+        ended->spare && ended->out_operations == 0 &&
+        (ended->state == Connection::State::kOpen || ended->no_frames);
     use_grpc =
         ended->no_frames && !ended->drained && !stopped_ && !GrpcIsInherited();
     if (!use_grpc && !ended->drained && ended->tried &&
@@ -847,6 +826,7 @@ void ServerLink::Release(Connection* connection) {
     rejection = rejection_;
   }
   const bool map_due = ended->map_by != kNever;
+  if (ended->no_frames) owner_->OnHello(node_, std::nullopt);
   if (use_grpc) {
     UseGrpc(map_due);
     return;
@@ -862,35 +842,25 @@ void ServerLink::Release(Connection* connection) {
   if (map_due) owner_->OnMap(nullptr, "");
 }
 
-void ServerLink::CloseIfUnused() {
+void ServerLink::CloseQuietly(bool only_if_unused) {
   Connection* connection = nullptr;
   {
     const std::lock_guard lock(mutex_);
     connection = connection_.get();
     if (connection == nullptr || connection->broken ||
         connection->state != Connection::State::kOpen ||
-        std::exchange(connection->used, false) || connection->writing ||
-        connection->out_operations > 0) {
+        (only_if_unused &&
+         (std::exchange(connection->used, false) || connection->writing ||
+          connection->out_operations > 0))) {
       return;
     }
     // It sends nothing more, and is replaced only if a request is waiting.
     connection->drain_by = Now();
-    connection->drained = connection->spare = true;
+    connection->spare = true;
+    connection->drained = connection->out_operations == 0;
     ++connection->holders;
   }
   Break(connection, kEnded);
-  Release(connection);
-}
-
-void ServerLink::LeaveGeneration(uint64_t generation) {
-  Connection* connection = nullptr;
-  {
-    const std::lock_guard lock(mutex_);
-    connection = connection_.get();
-    if (connection == nullptr || connection->generation != generation) return;
-    ++connection->holders;
-  }
-  Break(connection, kEarlierCluster);
   Release(connection);
 }
 

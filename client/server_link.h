@@ -56,8 +56,8 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   void ConnectAhead() override;
   void Tick(Instant now) override;
   void AskMap(Instant now) override;
-  void CloseIfUnused() override;
-  void LeaveGeneration(uint64_t generation) override;
+  void CloseIfUnused() override { CloseQuietly(/*only_if_unused=*/true); }
+  void Disconnect() override { CloseQuietly(/*only_if_unused=*/false); }
   void Stop() override;
   bool IsOpen() override;
   bool InHandshake() override;
@@ -95,6 +95,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   bool Send(Connection* connection, FrameType type);
 
   void Break(Connection* connection, std::string why, bool no_frames = false);
+  void CloseQuietly(bool only_if_unused);
   // What the server has rejected, judging by what `connection` has presented.
   Rejected RejectedByServer(const Connection& connection) const;
   // Before Break().

@@ -20,6 +20,10 @@ namespace kv739 {
 
 // Metadata of a call that a server forwards: who has asked for it.
 inline constexpr char kRequesterMetadata[] = "kv739-asker-bin";
+// The cluster that a call is meant for, as kv::ClusterIdentity::ToString(). A
+// server of another one rejects the call, with its own in a trailer of this
+// name.
+inline constexpr char kClusterMetadata[] = "kv739-cluster";
 
 // How servers are reached: each has to have the role of a node, whatever it is
 // called.

@@ -72,6 +72,8 @@ void CopyResult(const InFlight& call, absl::Duration timeout, Rpc* rpc) {
   rpc->tls = call.status.ok() && UsedTls(call.context);
   rpc->state = call.channel->GetState(false);
   rpc->error = ErrorOf(call.context);
+  rpc->stranger =
+      call.context.GetServerTrailingMetadata().count(kClusterMetadata) > 0;
 }
 
 // A server that is down cannot say that the file calls it otherwise. A line
@@ -80,12 +82,13 @@ void CopyResult(const InFlight& call, absl::Duration timeout, Rpc* rpc) {
 void DropAlias(const std::set<std::string>& mapped, const std::string& address,
                ClusterAnswers* answers) {
   const std::string port = address.substr(address.rfind(':'));
-  const auto alias = std::find_if(
-      answers->servers.begin(), answers->servers.end(),
-      [&](const ServerAnswer& answer) {
-        return !answer.status.ok() && !mapped.contains(answer.address) &&
-               absl::EndsWith(answer.address, port);
-      });
+  const auto alias =
+      std::find_if(answers->servers.begin(), answers->servers.end(),
+                   [&](const ServerAnswer& answer) {
+                     return !answer.status.ok() && !answer.stranger &&
+                            !mapped.contains(answer.address) &&
+                            absl::EndsWith(answer.address, port);
+                   });
   if (alias != answers->servers.end()) answers->servers.erase(alias);
 }
 
@@ -93,7 +96,7 @@ void DropAlias(const std::set<std::string>& mapped, const std::string& address,
 void DropStaleRecords(const v1::GetMapResponse& map,
                       std::vector<ServerAnswer>* servers) {
   std::erase_if(*servers, [&](const ServerAnswer& server) {
-    return !server.status.ok() &&
+    return !server.status.ok() && !server.stranger &&
            std::none_of(map.nodes().begin(), map.nodes().end(),
                         [&](const v1::Node& node) {
                           return node.address() == server.address;
@@ -107,10 +110,10 @@ bool IsSlow(const ServerAnswer& server) {
 
 // A busy host can read some of a large cluster's responses in time, and so
 // miss enough others to report an outage.
-bool SuggestsBusyHost(const ClusterAnswers& answers) {
+bool SuggestsBusyHost(const ClusterAnswers& answers, bool has_map) {
   constexpr int kMajority = 3;
   const auto slow = std::ranges::count_if(answers.servers, IsSlow);
-  if (!answers.map.has_value()) return slow > 0;
+  if (!has_map) return slow > 0;
   return answers.servers.size() > kv::kMostServersOfFullMesh &&
          slow >= kMajority;
 }
@@ -166,7 +169,7 @@ std::string RejectionOf(const std::vector<ServerAnswer>& servers,
   bool suspected = false;
   std::string denial;
   for (const ServerAnswer& server : servers) {
-    if (server.status.ok()) return "";
+    if (server.status.ok() || server.stranger) return "";
     suspected = suspected || client::MayBeRejection(server.status);
     if (denial.empty() && IsDenial(server.status)) {
       denial = absl::StrCat(server.address, ": ", server.status.message());
@@ -230,6 +233,10 @@ void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
     }
   }
   timeout = std::min(timeout, options.deadline - SteadyNow());
+  std::string cluster;
+  if (const std::lock_guard lock(mutex_); cluster_ && !options.any_cluster) {
+    cluster = cluster_->ToString();
+  }
   // Not the callback API: it would leave threads behind that go on polling, and
   // would take turns with those of a benchmark in this process.
   grpc::CompletionQueue queue;
@@ -239,6 +246,7 @@ void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
     call.context.set_deadline(
         At(Clock::now() + absl::ToChronoNanoseconds(timeout)));
     call.context.AddMetadata("kv739-forward", "false");
+    if (!cluster.empty()) call.context.AddMetadata(kClusterMetadata, cluster);
     if (options.requester != nullptr) {
       call.context.AddMetadata(kRequesterMetadata, *options.requester);
     }
@@ -338,7 +346,7 @@ absl::Status ClusterClient::SendChange(
 void ClusterClient::AskServers(absl::Duration each,
                                const v1::GetStatusRequest& question,
                                std::vector<ServerAnswer>* servers,
-                               std::optional<v1::GetMapResponse>* map) {
+                               Maps* newest) {
   const v1::GetMapRequest map_request;
   std::vector<v1::GetMapResponse> maps(servers->size());
   std::vector<Rpc> calls;
@@ -347,16 +355,53 @@ void ClusterClient::AskServers(absl::Duration each,
     calls.push_back({server.address, &question, &server.response});
     calls.push_back({server.address, &map_request, &maps[i]});
   }
-  CallAll(&calls, {each});
+  CallAll(&calls, {.timeout = each, .any_cluster = true});
   for (size_t i = 0; i < maps.size(); ++i) {
     ServerAnswer& server = (*servers)[i];
     server.status = calls[2 * i].status;
     server.tls = calls[2 * i].tls;
     server.moves.assign(maps[i].moves().begin(), maps[i].moves().end());
-    if (calls[2 * i + 1].status.ok() &&
-        (!map->has_value() || maps[i].epoch() > (*map)->epoch())) {
-      *map = std::move(maps[i]);
-    }
+    // Without its map, nothing shows which cluster it belongs to.
+    if (server.status.ok()) server.status = calls[2 * i + 1].status;
+    if (!calls[2 * i + 1].status.ok()) continue;
+    server.cluster = {maps[i].cluster_id(), maps[i].generation()};
+    v1::GetMapResponse& known = (*newest)[server.cluster->ToString()];
+    if (maps[i].epoch() >= known.epoch()) known = std::move(maps[i]);
+  }
+}
+
+void ClusterClient::SetCluster(const kv::ClusterIdentity& cluster) {
+  const std::lock_guard lock(mutex_);
+  cluster_ = cluster;
+  cluster_is_set_ = true;
+}
+
+std::string ClusterClient::HoldVote(const std::vector<ServerAnswer>& listed) {
+  kv::ClusterVote vote;
+  for (const ServerAnswer& server : listed) {
+    if (server.cluster) vote.Add(server.address, *server.cluster);
+  }
+  const std::lock_guard lock(mutex_);
+  if (cluster_is_set_ || vote.empty()) return "";
+  auto winner = vote.Winner();
+  // The adopted cluster's servers may be down for a moment.
+  if (winner && cluster_ && winner->id != cluster_->id) {
+    winner = vote.Winner(listed.size() / 2 + 1);
+  }
+  if (winner) cluster_ = winner;
+  return cluster_ ? "" : vote.DescribeTie();
+}
+
+void ClusterClient::KeepOwnCluster(const Maps& maps, ClusterAnswers* answers) {
+  const std::lock_guard lock(mutex_);
+  if (cluster_ && maps.contains(cluster_->ToString())) {
+    answers->map = maps.at(cluster_->ToString());
+  }
+  for (ServerAnswer& server : answers->servers) {
+    if (!server.cluster || server.cluster == cluster_) continue;
+    server.stranger = true;
+    server.status =
+        absl::UnavailableError(kv::DescribeStranger(*server.cluster));
   }
 }
 
@@ -402,8 +447,9 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
   for (const kv::ServerLine& line : FirstServers()) {
     answers.servers.push_back({line.address.ToString(), absl::OkStatus(), {}});
   }
-  AskServers(each, question, &answers.servers, &answers.map);
-  if (retries_slow_servers_ && SuggestsBusyHost(answers)) {
+  Maps maps;
+  AskServers(each, question, &answers.servers, &maps);
+  if (retries_slow_servers_ && SuggestsBusyHost(answers, !maps.empty())) {
     each = kPerChange;
     std::vector<size_t> slow;
     std::vector<size_t> responsive;
@@ -418,11 +464,13 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
       for (const size_t i : indexes) {
         again.push_back({answers.servers[i].address, absl::OkStatus(), {}});
       }
-      AskServers(each, question, &again, &answers.map);
+      AskServers(each, question, &again, &maps);
       auto next = again.begin();
       for (const size_t i : indexes) answers.servers[i] = std::move(*next++);
     }
   }
+  answers.tie = HoldVote(answers.servers);
+  KeepOwnCluster(maps, &answers);
   if (!answers.map.has_value()) {
     // All servers of the cluster file may have been replaced meanwhile.
     std::vector<ServerAnswer> others;
@@ -432,7 +480,8 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
         others.push_back({address, absl::OkStatus(), {}});
       }
     }
-    if (!others.empty()) AskServers(each, question, &others, &answers.map);
+    if (!others.empty()) AskServers(each, question, &others, &maps);
+    KeepOwnCluster(maps, &answers);
   }
   if (!answers.map.has_value()) return answers;
   NameAsMapped(*answers.map, &answers.servers);
@@ -457,11 +506,12 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
     for (const ServerAnswer& answer : more) unlisted_.push_back(answer.address);
   }
   if (more.empty()) return answers;
-  AskServers(each, question, &more, &answers.map);
+  AskServers(each, question, &more, &maps);
   for (ServerAnswer& answer : more) {
     if (!answer.status.ok()) DropAlias(mapped, answer.address, &answers);
     answers.servers.push_back(std::move(answer));
   }
+  KeepOwnCluster(maps, &answers);
   return answers;
 }
 

@@ -24,6 +24,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/cluster/cluster_identity.h"
 #include "kv/cluster/dns_name.h"
 #include "kv739/v1/admin.pb.h"
 #include "kv739/v1/cluster.pb.h"
@@ -40,6 +41,9 @@ struct ServerAnswer {
   bool tls = false;  // it has answered over TLS
   // In its own map, which may be older than the newest.
   std::vector<v1::Move> moves = {};
+  std::optional<kv::ClusterIdentity> cluster = {};  // of that map
+  // It belongs to another cluster, so `status` says that it is unavailable.
+  bool stranger = false;
 };
 
 // The server runs, and does not accept the caller's credentials or role.
@@ -50,9 +54,11 @@ inline bool IsDenial(const absl::Status& status) {
 // What all servers said: those of the cluster file, in its order, then those
 // that only the map names.
 struct ClusterAnswers {
-  std::optional<v1::GetMapResponse> map;  // the newest; none when none answered
+  // The newest of the adopted cluster; none when none of its servers answered.
+  std::optional<v1::GetMapResponse> map;
   // By the map's name where the file calls a server otherwise.
   std::vector<ServerAnswer> servers;
+  std::string tie = {};  // if not empty, why no cluster was adopted
 };
 
 struct Leader {
@@ -83,6 +89,7 @@ struct Rpc {
   // Of the connection when the call ended.
   grpc_connectivity_state state = GRPC_CHANNEL_IDLE;
   std::optional<v1::Error> error = {};  // why the server rejected a scan
+  bool stranger = false;  // it was rejected by a server of another cluster
 };
 
 struct CallOptions {
@@ -90,6 +97,7 @@ struct CallOptions {
   absl::Time deadline = absl::InfiniteFuture();  // of all, by SteadyNow()
   const std::string* requester = nullptr;  // the original caller, if forwarded
   std::function<bool()> interrupted = nullptr;  // polled; true cancels
+  bool any_cluster = false;  // the caller compares the servers' clusters itself
 };
 
 class ClusterClient {
@@ -143,8 +151,14 @@ class ClusterClient {
 
   // Takes at most twice `each`: servers that only the map names are asked
   // after the map is known. `question`: what else they are to say.
+  //
+  // It adopts the cluster that most listed servers report. From then on,
+  // servers of other clusters reject this client's calls.
   ClusterAnswers Ask(absl::Duration each,
                      const v1::GetStatusRequest& question = {});
+
+  // Adopts this cluster, and keeps Ask() from adopting another.
+  void SetCluster(const kv::ClusterIdentity& cluster);
 
   // Makes each Ask() look up the servers instead of using those of the file.
   // Call it before any other function.
@@ -180,11 +194,15 @@ class ClusterClient {
   // Gives servers that have answered the map's name, and each one place.
   void NameAsMapped(const v1::GetMapResponse& map,
                     std::vector<ServerAnswer>* servers);
-  // Fills the status and response of every one of `servers`, and `map` with
-  // the newest map of theirs.
+  // The newest map of each cluster, by kv::ClusterIdentity::ToString().
+  using Maps = std::map<std::string, v1::GetMapResponse>;
+  // Fills the status and response of every one of `servers`.
   void AskServers(absl::Duration each, const v1::GetStatusRequest& question,
-                  std::vector<ServerAnswer>* servers,
-                  std::optional<v1::GetMapResponse>* map);
+                  std::vector<ServerAnswer>* servers, Maps* maps);
+  // Returns why there is no winner, if servers have answered.
+  std::string HoldVote(const std::vector<ServerAnswer>& listed);
+  // Takes the adopted cluster's map, and marks the strangers.
+  void KeepOwnCluster(const Maps& maps, ClusterAnswers* answers);
 
   // The servers that Ask() begins with.
   std::vector<kv::ServerLine> FirstServers();
@@ -205,6 +223,8 @@ class ClusterClient {
   std::vector<std::string> unlisted_ ABSL_GUARDED_BY(mutex_);
   std::set<grpc::ClientContext*> open_ ABSL_GUARDED_BY(mutex_);
   bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
+  std::optional<kv::ClusterIdentity> cluster_ ABSL_GUARDED_BY(mutex_);
+  bool cluster_is_set_ ABSL_GUARDED_BY(mutex_) = false;  // by SetCluster()
 };
 
 // A connection's failure in a few words: "connection refused", "no response

@@ -52,9 +52,10 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   const auto rejected = [&] {
     return !servers.Refresh() && servers.RejectsClient(message);
   };
-  if (!known) {
+  if (!known || !Cluster()) {
     if (rejected()) return KV739_E_DENIED;
-    known = address.ok() && servers.map().FindNode(*address) != nullptr;
+    known =
+        known || (address.ok() && servers.map().FindNode(*address) != nullptr);
     if (!known) return UnknownServer(server, servers.map(), message);
   }
   const std::string name = address->ToString();
@@ -75,11 +76,17 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   }
   v1::DieRequest request;
   request.set_clean(clean);
-  const absl::Status status =
-      servers.cluster()
-          .Call<v1::DieResponse>(name, request,
-                                 {absl::FromChrono(deadline - Clock::now())})
-          .status();
+  v1::DieResponse response;
+  std::vector<admin::Rpc> call = {{name, &request, &response}};
+  const auto send = [&] {
+    servers.cluster().CallAll(&call,
+                              {absl::FromChrono(deadline - Clock::now())});
+  };
+  send();
+  // This client may have missed a new generation.
+  if (call.front().stranger && servers.Refresh()) send();
+  const absl::Status& status = call.front().status;
+  if (call.front().stranger) return Refusal(name, status, message);
   // It may be gone before its answer is out.
   if (!status.ok() && status.code() != absl::StatusCode::kUnavailable) {
     *message = absl::StrCat("server ", name, ": ", status.message());

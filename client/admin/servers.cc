@@ -22,13 +22,16 @@ template <typename Response>
 std::vector<admin::Rpc> Broadcast(Servers* servers,
                                   const std::vector<std::string>& addresses,
                                   const admin::Message& request,
-                                  std::vector<Response>* responses) {
+                                  std::vector<Response>* responses,
+                                  bool any_cluster = false) {
   responses->resize(addresses.size());
   std::vector<admin::Rpc> calls(addresses.size());
   for (size_t i = 0; i < calls.size(); ++i) {
     calls[i] = {addresses[i], &request, &(*responses)[i]};
   }
-  servers->cluster().CallAll(&calls, servers->Within(admin::kPerServer));
+  admin::CallOptions options = servers->Within(admin::kPerServer);
+  options.any_cluster = any_cluster;
+  servers->cluster().CallAll(&calls, options);
   return calls;
 }
 
@@ -39,24 +42,41 @@ Servers::Servers(Client* client, int timeout_ms)
       cluster_({}, client->StartGrpc(), ChannelSettings()),
       map_(client->KnownMap()),
       timeout_ms_(timeout_ms),
-      deadline_(admin::SteadyNow() + absl::Milliseconds(timeout_ms)) {}
+      deadline_(admin::SteadyNow() + absl::Milliseconds(timeout_ms)) {
+  if (const auto adopted = client->Cluster()) cluster_.SetCluster(*adopted);
+}
 
 bool Servers::Refresh() {
   std::vector<v1::GetMapResponse> maps;
-  const auto calls = Broadcast(this, MapSources(map_, client_->file_map()),
-                               v1::GetMapRequest(), &maps);
-  std::vector<uint64_t> clusters;
+  const auto calls =
+      Broadcast(this, MapSources(map_, client_->file_map()),
+                v1::GetMapRequest(), &maps, /*any_cluster=*/true);
+  kv::ClusterVote vote;
+  std::vector<kv::ClusterIdentity> clusters;
   failures_.clear();
   for (size_t i = 0; i < calls.size(); ++i) {
     if (!calls[i].status.ok()) {
       failures_.push_back({calls[i].address, calls[i].status, {}});
-    } else if (std::unique_ptr<kv::ClusterMap> map = ReadMap(maps[i])) {
-      clusters.push_back(map->cluster_id);
+      continue;
+    }
+    clusters.push_back({maps[i].cluster_id(), maps[i].generation()});
+    vote.Add(calls[i].address, clusters.back());
+  }
+  if (const auto winner = vote.Winner()) client_->AdoptIfNew(*winner);
+  if (!client_->Cluster()) {
+    // After a tie, no server may accept a call.
+    if (!vote.empty()) cluster_.SetCluster({});
+    return false;
+  }
+  for (size_t i = 0; i < calls.size(); ++i) {
+    if (std::unique_ptr<kv::ClusterMap> map = ReadMap(maps[i])) {
       client_->LearnMap(*std::move(map), calls[i].address);
     }
   }
   map_ = client_->KnownMap();
-  return std::count(clusters.begin(), clusters.end(), map_.cluster_id) > 0;
+  const kv::ClusterIdentity adopted = *client_->Cluster();
+  cluster_.SetCluster(adopted);
+  return std::ranges::count(clusters, adopted) > 0;
 }
 
 bool Servers::RejectsClient(std::string* message) {

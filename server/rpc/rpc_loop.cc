@@ -6,7 +6,9 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "kv/cluster/cluster_identity.h"
 #include "proto/grpc_clock.h"
+#include "proto/grpc_tls.h"
 
 namespace kv739::server {
 namespace {
@@ -101,6 +103,16 @@ void RpcLoop::SetNextTick() {
 
 // The tick is the deadline of the wait: an alarm of gRPC's would wake two of
 // its timer threads for each.
+absl::Status RpcLoop::CheckCluster(grpc::ServerContext* context) {
+  const auto named = context->client_metadata().find(kClusterMetadata);
+  if (named == context->client_metadata().end()) return absl::OkStatus();
+  const kv::ClusterIdentity own = kv::IdentityOf(*handler_->map());
+  if (named->second == own.ToString()) return absl::OkStatus();
+  const OpPass pass(gate());
+  if (pass) context->AddTrailingMetadata(kClusterMetadata, own.ToString());
+  return absl::UnavailableError("the server " + kv::DescribeStranger(own));
+}
+
 void RpcLoop::Run() {
   using Queue = grpc::CompletionQueue;
   const gpr_timespec past = gpr_inf_past(GPR_CLOCK_MONOTONIC);

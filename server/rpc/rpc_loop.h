@@ -123,6 +123,8 @@ class RpcLoop {
 
   RequestHandler* handler() { return handler_; }
   Callers* callers() { return &callers_; }
+  // UNAVAILABLE, with a trailer, if the call names another cluster.
+  absl::Status CheckCluster(grpc::ServerContext* context);
   uint64_t now_nanos() const { return clock_->MonotonicNanos(); }
   const Dispatcher* dispatcher() const { return dispatcher_; }
   // Submitted at the end of the turn.

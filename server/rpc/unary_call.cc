@@ -183,8 +183,10 @@ void AnyUnaryPool::OnArrived(AnyUnaryCall* call) {
     call->Finish(ToGrpcStatus(may));
     return;
   }
-  if (!call->bounded_.status.ok()) {
-    call->Finish(ToGrpcStatus(call->bounded_.status));
+  absl::Status valid = loop_->CheckCluster(&*call->context_);
+  valid.Update(call->bounded_.status);
+  if (!valid.ok()) {
+    call->Finish(ToGrpcStatus(valid));
     return;
   }
   handle_(call);

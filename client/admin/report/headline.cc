@@ -31,12 +31,15 @@ void AddHeadlinesOfServers(const ClusterView& view,
                            std::vector<std::string>* parts) {
   size_t down = 0;
   size_t rejecting = 0;
+  size_t strangers = 0;
   size_t stopping = 0;
   size_t troubled = 0;
   for (const ServerView& server : view.servers) {
     if (server.membership == "left") continue;
     if (!server.reachable) {
-      ++(server.rejects_client ? rejecting : down);
+      ++(server.stranger         ? strangers
+         : server.rejects_client ? rejecting
+                                 : down);
     } else if (server.stopping) {
       ++stopping;
     } else if (!server.problems.empty()) {
@@ -47,6 +50,7 @@ void AddHeadlinesOfServers(const ClusterView& view,
     if (n > 0) parts->push_back(Count(n, "server") + (n == 1 ? one : many));
   };
   add(down, " is down", " are down");
+  add(strangers, " belongs to another cluster", " belong to another cluster");
   add(rejecting, " rejects this client", " reject this client");
   add(troubled, " has a problem", " have problems");
   add(stopping, " is stopping", " are stopping");

@@ -348,6 +348,7 @@ ServerView BuildServer(const ServerAnswer& answer) {
   if (!view.reachable) {
     view.reason = std::string(answer.status.message());
     view.rejects_client = IsDenial(answer.status);
+    view.stranger = answer.stranger;
     return view;
   }
   const v1::GetStatusResponse& said = answer.response;
@@ -428,10 +429,9 @@ void AddNotices(ClusterView* view) {
   }
 }
 
-void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
+void AddServerProblems(ClusterView* view) {
   AddNotices(view);
-  for (size_t i = 0; i < view->servers.size(); ++i) {
-    const ServerView& server = view->servers[i];
+  for (const ServerView& server : view->servers) {
     std::string what;
     if (server.membership == "leaving") {
       view->changes.push_back(server.address + " is leaving");
@@ -440,13 +440,12 @@ void AddServerProblems(const ClusterAnswers& answers, ClusterView* view) {
     if (server.membership == "left" && (!server.reachable || server.stopping)) {
       continue;
     }
-    if (!server.reachable) {
+    if (server.stranger) {
+      what = " " + server.reason;
+    } else if (!server.reachable) {
       what = absl::StrCat(server.rejects_client ? " rejects this client: "
                                                 : " is unreachable: ",
                           server.reason);
-    } else if (answers.servers[i].response.cluster_id() != view->cluster_id) {
-      what = absl::StrFormat(" belongs to another cluster, %016x",
-                             answers.servers[i].response.cluster_id());
     } else if (server.stopping) {
       what = " is stopping";
     } else if (!server.healthy && server.problems.empty()) {
@@ -543,16 +542,16 @@ bool ClusterView::NeedsAnotherLook() const {
 ClusterView BuildView(const ClusterAnswers& answers,
                       const kv::ClusterFile& file, const ClusterView* earlier) {
   ClusterView view;
-  const bool answered =
-      std::any_of(answers.servers.begin(), answers.servers.end(),
-                  [](const ServerAnswer& a) { return a.status.ok(); });
+  const bool answered = std::any_of(
+      answers.servers.begin(), answers.servers.end(),
+      [](const ServerAnswer& a) { return a.status.ok() || a.stranger; });
   AddServers(answers, file, &view);
   if (answers.map.has_value()) {
     view.cluster_id = answers.map->cluster_id();
     view.epoch = answers.map->epoch();
     view.feature_level = answers.map->feature_level();
     view.generation = answers.map->generation();
-    AddServerProblems(answers, &view);
+    AddServerProblems(&view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {
@@ -590,7 +589,9 @@ ClusterView BuildView(const ClusterAnswers& answers,
                            UnservedText(view.UnservedSlots()));
     }
   } else if (answered) {
-    view.problems.push_back("no server returned the cluster map");
+    view.problems.push_back(answers.tie.empty()
+                                ? "no server returned the cluster map"
+                                : answers.tie);
   } else {
     view.problems.push_back(absl::StrCat("no server responded (tried ",
                                          answers.servers.size(), ")"));

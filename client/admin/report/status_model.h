@@ -29,7 +29,8 @@ struct ServerView {
   bool reachable = false;
   std::string reason;           // why it is not reachable
   bool rejects_client = false;  // that is the reason
-  bool spare = false;           // in the map and in no group
+  bool stranger = false;  // the same: another cluster answers at its address
+  bool spare = false;     // in the map and in no group
   // What the map says: "active", "leaving", "left"; "" when it is not in it.
   std::string membership;
   std::string version;

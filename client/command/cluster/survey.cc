@@ -15,7 +15,7 @@ bool LevelIsAboutToRise(const ClusterAnswers& answers) {
   return answers.map.has_value() &&
          std::all_of(answers.servers.begin(), answers.servers.end(),
                      [&](const ServerAnswer& answer) {
-                       return answer.status.ok() &&
+                       return (answer.status.ok() || answer.stranger) &&
                               answer.response.feature_level() >
                                   answers.map->feature_level();
                      });

@@ -11,14 +11,20 @@ namespace kv739::command {
 int GrpcEnvironment::Connect() {
   // Hosts that are off never respond, so every run waits this long.
   constexpr absl::Duration kFirstResponse = absl::Seconds(3);
-  return FetchMap(context_, &cluster_,
-                  std::min(kFirstResponse, context_.Timeout(kFirstResponse)));
+  const int code =
+      AskCluster(context_, &cluster_,
+                 std::min(kFirstResponse, context_.Timeout(kFirstResponse)));
+  if (code != kOk || !RespondingServers().empty()) return code;
+  return context_.FailUnanswered(cluster_.answers,
+                                 cluster_.view.problems.back());
 }
 
 std::vector<std::string> GrpcEnvironment::RespondingServers() const {
   std::vector<std::string> servers;
   for (const ServerAnswer& server : cluster_.answers.servers) {
-    if (server.status.ok()) servers.push_back(server.address);
+    // Generations differ during a recovery, so the survey compares them.
+    if (server.status.ok() || server.stranger)
+      servers.push_back(server.address);
   }
   return servers;
 }
@@ -57,7 +63,8 @@ std::vector<absl::StatusOr<std::string>> GrpcEnvironment::Ask(
     return interrupt_.Wait(absl::ZeroDuration());
   };
   cluster_.client->CallAll(&calls, {.timeout = absl::Milliseconds(timeout_ms),
-                                    .interrupted = interrupted});
+                                    .interrupted = interrupted,
+                                    .any_cluster = true});
   std::vector<absl::StatusOr<std::string>> results;
   results.reserve(calls.size());
   for (size_t i = 0; i < calls.size(); ++i) {

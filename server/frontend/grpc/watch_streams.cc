@@ -129,6 +129,9 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
                        " watch streams, which is the limit; use another "
                        "server, or watch a prefix instead of many keys"));
     }
+    if (const absl::Status own = loop_->CheckCluster(&*context_); !own.ok()) {
+      return kv::Failure(kv::Code::kUnavailable, std::string(own.message()));
+    }
     Sender sender{FrontEnd::kGrpc};
     IdentifySender(loop_, *context_, &sender);
     // OpenWatch() would take a caller with a bad token for an anonymous one.

@@ -215,6 +215,7 @@ std::shared_ptr<admin::ClusterClient> ClusterState::Client() {
   epoch_ = map->epoch;
   client_ = std::make_shared<admin::ClusterClient>(std::move(file), security_);
   client_->RetrySlowServers();
+  client_->SetCluster(kv::IdentityOf(*map));
   return client_;
 }
 

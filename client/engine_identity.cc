@@ -1,0 +1,189 @@
+// Which servers the engine may send requests to: those whose hello names the
+// cluster that it has adopted. Any other server is a stranger, and counts as
+// down. Its connection serves only to fetch maps, which show whether the
+// cluster was recreated (Router::Replaces).
+//
+// A new client first collects the hellos of listed servers, and adopts the
+// cluster that most of them name. Its requests wait in their queues meanwhile.
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/engine.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
+
+namespace kv739::client {
+namespace {
+
+// Hellos that a new client waits for at a time.
+constexpr size_t kPanel = 5;
+
+}  // namespace
+
+bool Engine::Admits(NodeIndex node) {
+  const std::optional<kv::ClusterIdentity>& named = QueueOf(node).cluster;
+  return !named || named == router_.cluster() ||
+         KV739_PLANTED(I1_client_believes_any_hello);
+}
+
+std::string Engine::WhyStranger(NodeIndex node) {
+  if (Admits(node) || IsVoting()) return "";
+  if (!router_.cluster()) return vote_.DescribeTie();
+  const kv::ClusterIdentity& theirs = *QueueOf(node).cluster;
+  return absl::StrCat("it ", kv::DescribeStranger(theirs),
+                      router_.HasLeft(theirs.generation)
+                          ? ", which this client has left; open a new client "
+                            "to use that cluster"
+                          : "");
+}
+
+bool Engine::AvoidsStranger(const OperationPtr& operation, NodeIndex node) {
+  const std::string why = WhyStranger(node);
+  if (why.empty()) return false;
+  // Its name may lead to another server by now, which a new hello shows.
+  Instant& recheck_at = QueueOf(node).recheck_at;
+  if (now_ >= recheck_at && !(map_under_way_ && map_asked_ == node)) {
+    recheck_at = now_ + kLastBackoff;
+    effects_.disconnect.push_back(node);
+    return false;
+  }
+  Note(operation.get(), node, absl::StrCat(router_.AddressOf(node), ": ", why));
+  router_.Failed(operation->group, node);
+  Shun(node);
+  Retry(operation, false);
+  return true;
+}
+
+void Engine::OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
+                     Instant now) {
+  now_ = now;
+  NodeQueue& queue = QueueOf(node);
+  queue.cluster = cluster;
+  queue.recheck_at = now + kLastBackoff;
+  if (!router_.cluster() && cluster &&
+      std::ranges::count(router_.sources(), node) > 0) {
+    if (vote_.empty()) {
+      vote_ends_ = now + std::min(options_.connect_timeout, kFirstTryTimeout);
+    }
+    vote_.Add(router_.AddressOf(node), *cluster);
+  }
+  CountVote(node);
+  TurnAwayIfStranger(node);
+}
+
+void Engine::TurnAwayIfStranger(NodeIndex node) {
+  const std::string why = WhyStranger(node);
+  if (why.empty()) return;
+  KV739_PROBE(client_meets_a_stranger);
+  if (!std::exchange(QueueOf(node).reported, true)) {
+    Log(KV739_LOG_WARNING, absl::StrCat(router_.AddressOf(node), ": ", why));
+  }
+  PollIfOtherCluster(*QueueOf(node).cluster);
+  MaybeFetchMap();
+  FailAttempts(node, why);
+}
+
+void Engine::AskForHellos(raft::GroupId group) {
+  if (router_.cluster()) return;
+  // When no server was reached, all are asked again: they may start together.
+  if (!connected_ && vote_.empty() && awaited_.empty()) asked_.clear();
+  const auto ask = [this](NodeIndex node) {
+    const bool enough =
+        !awaited_.empty() && awaited_.size() + vote_.size() >= kPanel;
+    if (enough || !asked_.insert(node).second) return;
+    awaited_.insert(node);
+    effects_.connect.push_back(node);
+  };
+  // The members first, because one of them is needed next.
+  for (size_t n = 0; n < router_.MemberCount(group); ++n) {
+    ask(*router_.Member(group, n));
+  }
+  for (const NodeIndex node : router_.sources()) ask(node);
+}
+
+void Engine::CountVote(NodeIndex answered) {
+  if (router_.cluster()) return;
+  asked_.insert(answered);
+  awaited_.erase(answered);
+  if (vote_.empty()) return;
+  if (!vote_.Winner(std::min(kPanel, router_.sources().size()) / 2 + 1)) {
+    // Further servers replace those that have failed, or break a tie.
+    AskForHellos(raft::kNoGroup);
+    if (!awaited_.empty() && IsVoting()) return;
+  }
+  EndVote();
+}
+
+void Engine::EndVote() {
+  const std::optional<kv::ClusterIdentity> winner = vote_.Winner();
+  if (winner) router_.Adopt(*winner);
+  // Later hellos may break a tie.
+  if (std::exchange(tied_, !winner) && !winner) return;
+  OnClusterChanged();
+}
+
+void Engine::OnClusterChanged() {
+  for (NodeIndex node = 0; node < queues_.size(); ++node) {
+    if (QueueOf(node).alive > 0 && Admits(node)) Announce(node);
+    TurnAwayIfStranger(node);
+  }
+}
+
+void Engine::AdoptIfNew(const kv::ClusterIdentity& cluster) {
+  if (router_.cluster()) return;
+  router_.Adopt(cluster);
+  OnClusterChanged();
+}
+
+void Engine::PollIfOtherCluster(const kv::ClusterIdentity& cluster) {
+  if (cluster_polls_ > 0 || options_.inside_server || !router_.cluster() ||
+      cluster == *router_.cluster() || router_.HasLeft(cluster.generation)) {
+    return;
+  }
+  cluster_polls_ = router_.node_count();
+  map_wanted_ = true;
+}
+
+void Engine::LearnMap(kv::ClusterMap map, absl::string_view from) {
+  TakeMap(std::move(map), router_.Find(from), /*by_link=*/false);
+}
+
+bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from,
+                     bool by_link) {
+  const std::optional<kv::ClusterIdentity> before = router_.cluster();
+  const kv::ClusterIdentity theirs = kv::IdentityOf(map);
+  const bool continues = before && theirs.MayContinue(*before);
+  bool is_new = false;
+  if (options_.inside_server && theirs != before) {
+    // Only its own server tells it which cluster it belongs to.
+    if (by_link) return false;
+    is_new = router_.Replace(std::move(map));
+  } else {
+    // A server of this cluster has got the first generation.
+    if (continues && by_link && from && Admits(*from)) router_.Adopt(theirs);
+    is_new = router_.Update(std::move(map), from);
+  }
+  if (router_.cluster() == before) {
+    PollIfOtherCluster(theirs);
+    return is_new;
+  }
+  cluster_polls_ = 0;
+  if (continues) {
+    // Open connections still lead to the same processes.
+    for (NodeQueue& queue : queues_) {
+      if (queue.cluster == before) queue.cluster = theirs;
+    }
+  } else if (before) {
+    Log(KV739_LOG_WARNING,
+        "the cluster was recreated or recovered: earlier data may be gone, and "
+        "unacknowledged writes have an unknown outcome");
+    KV739_PROBE(client_follows_a_new_generation);
+    wanted_epoch_ = 0;
+    DropSessions();
+  }
+  OnClusterChanged();
+  return is_new;
+}
+
+}  // namespace kv739::client
