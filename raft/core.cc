@@ -261,6 +261,7 @@ CoreStatus Core::Status() const {
   status.fit = fit_;
   status.quiet = quiet_;
   status.changing = Changing();
+  status.has_counted = has_counted_;
   const auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return status;
   status.transferring = leader->transfer.has_value();
@@ -275,6 +276,7 @@ CoreStatus Core::Status() const {
         now_ - peer.last_heard() < options_.election_timeout_ticks;
     p.needs_snapshot = peer.state() == Progress::State::kSnapshot;
     p.inflight_bytes = peer.inflights().bytes();
+    p.behind = !Counts(peer);
     status.peers.push_back(p);
   }
   return status;

@@ -29,6 +29,7 @@
 //   quiescence.cc  idle groups, whose timers rest
 //   fitness.cc      replicas that must not lead
 //   disk_stall.cc   leaders whose disk hangs
+//   health.cc       members that lag, slow links and a leader's slow disk
 //   recovery.cc     the survivor of a lost majority
 #ifndef KV739_RAFT_CORE_H_
 #define KV739_RAFT_CORE_H_
@@ -87,6 +88,7 @@ struct PeerProgress {
   bool needs_snapshot = false;
   uint64_t inflight_bytes = 0;
   uint64_t silent_ticks = 0;  // since it was heard from, or we became leader
+  bool behind = false;        // the group cannot count on it (raft/health.cc)
 };
 
 struct CoreStatus {
@@ -105,6 +107,8 @@ struct CoreStatus {
   bool quiet = false;
   // A configuration that is joint, or not known to be committed.
   bool changing = false;
+  // A leader has counted on this replica since it started.
+  bool has_counted = false;
   std::vector<PeerProgress> peers;  // of a leader, without itself
 };
 
@@ -146,6 +150,9 @@ class Core {
   // A quiet replica wakes by it, if the peer is its leader or it leads it;
   // there the owner calls it as well for a node that is not heard of any more.
   void PeerGone(NodeId peer);
+  // For so many ticks, heartbeats to or from the peer have waited behind other
+  // data on a working connection. That time does not count as silence.
+  void PeerDelayed(NodeId peer, uint32_t ticks);
 
   // Appends commands to the leader's log; the position is of the first one,
   // the others follow it. They are done when committed with this very term at
@@ -228,9 +235,12 @@ class Core {
   // leader, if it knows one. Those are the nodes to watch.
   bool AllPeers(absl::FunctionRef<bool(NodeId)> holds) const;
 
-  // The voter that has the most of the log, or none; one that a transfer just
-  // failed for only when there is no other. For a leader that stops.
+  // Of the voters that are not behind, the one that has the most of the log, or
+  // none; one that a transfer just failed for only when there is no other.
   NodeId BestTransferTarget() const;
+  // True once for each period in which this leader's disk has delayed its
+  // group.
+  bool TakeSlowDisk();
 
   // ---- output ----
 
@@ -396,6 +406,10 @@ class Core {
   // ---- disk_stall.cc ----
   void TickDiskStall();
 
+  // ---- health.cc ----
+  bool Counts(const Progress& peer) const;
+  void TickHealth();
+
   // ---- quiescence.cc ----
   void Wake(NodeId by);
   bool AllIsDone() const;
@@ -432,6 +446,7 @@ class Core {
   Index stalled_at_;               // durable when last looked at, by a leader
   uint64_t stalled_ticks_ = 0;     // since then, with a write under way
   bool fit_ = true;
+  bool has_counted_ = false;
   uint64_t dropped_ = 0;
   std::optional<Contradiction> contradiction_;
   uint64_t contradicted_at_ = 0;  // first

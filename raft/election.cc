@@ -227,6 +227,8 @@ void Core::BecomeLeader() {
     bytes += EntryBytes(log_.At(i));
   }
   if (bytes > 0) leader.uncommitted.Add(log_.last(), bytes);
+  leader.commits.emplace_back(now_, log_.committed());
+  has_counted_ = true;
   role_ = std::move(leader);
   ready_.role_changes.push_back(
       {Role::kCandidate, soft_state(), RoleReason::kElectionWon, NodeId()});

@@ -29,7 +29,9 @@ void Lease::Promised(uint64_t round) {
 void Core::StartLeaseRound() {
   auto& leader = std::get<Leader>(role_);
   // Reads that wait go into the round, so it is not to begin before theirs may.
-  if (!LeasesKept() || !CommittedInOwnTerm() || leader.reads.HasRounds()) {
+  // The only voter needs no round, and nobody would confirm it.
+  if (!LeasesKept() || IsAlone() || !CommittedInOwnTerm() ||
+      leader.reads.HasRounds()) {
     return;
   }
   leader.reads.Start(log_.committed());

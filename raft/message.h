@@ -60,6 +60,7 @@ struct Heartbeat {
   // There will be no more of these until something happens: `commit` is the end
   // of the log. Who has just that does not answer (raft/quiescence.cc).
   bool quiesce = false;
+  bool behind = false;  // the receiver does not count (raft/health.cc)
 };
 
 struct HeartbeatResponse {

@@ -16,6 +16,7 @@ struct Options {
   // 2 * election_timeout_ticks) without a leader (paper section 5.2).
   uint32_t election_timeout_ticks = 25;
   uint32_t heartbeat_ticks = 5;
+  uint32_t ticks_per_second = 50;  // for raft/health.cc
   // Or after a time drawn from [1, gone_timeout_ticks] when the connection to
   // the leader has ended, and again after [gone_timeout_ticks,
   // 2 * gone_timeout_ticks) when that led to nothing, for an election timeout;

@@ -136,6 +136,7 @@ void Core::OnHeartbeat(NodeId from, const Heartbeat& m) {
     Drop();  // still a sign of life, and answered
   } else {
     log_.CommitTo(m.commit);
+    has_counted_ = has_counted_ || !m.behind;
   }
   if (AgreesToBeQuiet(m)) {
     quiet_ = true;
@@ -226,6 +227,7 @@ void Core::TickLeader() {
     KV739_PROBE(raft_leader_loses_its_quorum);
     return StepDown(RoleReason::kQuorumLost);
   }
+  TickHealth();
   TickTransfer();
   if (!IsLeader()) return;
   TickDiskStall();
@@ -240,9 +242,10 @@ void Core::TickLeader() {
   StartLeaseRound();
   SendHeartbeats();
   for (Progress& peer : leader.peers) {
-    const bool silent =
-        now_ - peer.last_heard() >= options_.election_timeout_ticks;
-    if (silent && peer.state() == Progress::State::kReplicate) {
+    // Silence is not loss: entries may still be queued on a slow connection.
+    if (KV739_PLANTED(H8_silence_is_taken_for_loss) &&
+        now_ - peer.last_heard() >= options_.election_timeout_ticks &&
+        peer.state() == Progress::State::kReplicate) {
       peer.BecomeProbe();
     } else if (peer.OnHeartbeatTick()) {
       if (log_.TermAt(peer.next() - 1)) {
@@ -263,7 +266,8 @@ void Core::SendHeartbeat(const Progress& peer) {
   const Index known = KV739_PLANTED(L3_heartbeat_commits_unmatched)
                           ? log_.committed()
                           : std::min(peer.match(), log_.committed());
-  Send(peer.id(), Heartbeat{term_, known, leader.reads.newest()});
+  Send(peer.id(), Heartbeat{term_, known, leader.reads.newest(),
+                            /*quiesce=*/false, /*behind=*/!Counts(peer)});
 }
 
 void Core::SendHeartbeats() {

@@ -66,6 +66,15 @@ struct Transfer {
   uint32_t elapsed = 0;  // ticks
 };
 
+// How long committed entries have waited for the leader's own disk, in ticks.
+struct DiskWaits {
+  Index awaited;         // committed when the present wait began
+  uint32_t waited = 0;   // for it
+  uint32_t elapsed = 0;  // of the present period
+  uint32_t late = 0;     // of those, in waits that were too long
+  bool slow = false;     // the result of the last period
+};
+
 struct Leader {
   Leader(uint32_t max_rounds, uint32_t max_pending)
       : reads(max_rounds, max_pending) {}
@@ -76,6 +85,10 @@ struct Leader {
   std::optional<Transfer> transfer;
   UncommittedBytes uncommitted;
   Thrift thrift;
+  // The commit index by tick, where it changed. The first is a second old, or
+  // from the election.
+  std::deque<std::pair<uint64_t, Index>> commits;
+  DiskWaits disk;
   NodeId transfer_failed;          // the last target that did not take over
   bool partial_round = false;      // the newest round for reads: not to all
   uint32_t heartbeat_elapsed = 0;  // ticks

@@ -91,7 +91,7 @@ NodeId Core::BestTransferTarget() const {
   for (const Progress& peer : leader->peers) {
     // Of a joint configuration, one that stays.
     if (!absl::c_binary_search(configuration().voters, peer.id()) ||
-        now_ - peer.last_heard() >= options_.election_timeout_ticks) {
+        !Counts(peer)) {
       continue;
     }
     // The one that just failed only when there is no other.

@@ -227,6 +227,7 @@ class NodeImpl : public Node {
   ReadinessMonitor readiness_;
   SyncMonitor sync_monitor_;
   DeviceRandom random_;
+  const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();
   const std::shared_ptr<SlowLog> slow_log_ =
       std::make_shared<SlowLog>(settings_.log_slow_request_ms, Clock::Real());
   const std::shared_ptr<RedisCounts> redis_counts_ =
@@ -593,6 +594,11 @@ absl::Status NodeImpl::Listen() {
     return directory->CheckPeer(peer, incarnation);
   };
   options.transport.max_queue_bytes = settings_.max_peer_queue_bytes;
+  options.transport.process = random_.Next() | 1;
+  options.transport.heartbeat_interval =
+      absl::Milliseconds(settings_.heartbeat_ticks * settings_.tick_ms);
+  options.transport.strangers = strangers_;
+  options.generation = maps_.Get()->generation;
   options.problems = [this] {
     std::vector<std::string> problems = ReadCondition().Problems();
     if (maps_.Get()->recovery.running()) {
@@ -615,7 +621,7 @@ absl::Status NodeImpl::Listen() {
   history_ = std::make_shared<History>(self_.id, Clock::Real(), ProcessorNanos);
   options.history = history_;
   options.node = AnswerOverTheNetwork(
-      &maps_, directory_.get(),
+      &maps_, directory_.get(), strangers_.get(),
       [this](const kv::DirectoryChange& change, DirectoryDone done) {
         // A second server would make the old address permanent.
         if (address_keeper_ != nullptr && KnownAddress(self_.id) != address_) {
@@ -807,13 +813,17 @@ Condition NodeImpl::ReadCondition() const {
   condition.security = security_->Read();
   condition.token_expires_unix = EarliestTokenExpiry(*maps_.Get());
   condition.groups_at_zone_risk = kv::GroupsAtZoneRisk(*maps_.Get());
+  condition.strangers = strangers_->Recent();
   return condition;
 }
 
 ReadinessSources NodeImpl::MakeReadinessSources() {
   return {[this] {
-            return ServerState{self_.id, maps_.Get(), ReadCondition(),
-                               AwaitStop(absl::ZeroDuration())};
+            return ServerState{
+                self_.id, maps_.Get(), ReadCondition(),
+                AwaitStop(absl::ZeroDuration()), [this](raft::NodeId peer) {
+                  return forwarder_->IsConnected(KnownAddress(peer));
+                }};
           },
           [this](absl::AnyInvocable<void(HostStats)> done) {
             host_->CollectStats(std::move(done));
@@ -1010,15 +1020,16 @@ void NodeImpl::SeekMaps() {
   parts.is_neighbor = [this](raft::NodeId id) {
     return host_->neighbors().IsPermanent(id);
   };
-  parts.inquire = [inquire = InquireForMaps(directory_->identity(), data_dir_,
-                                            credentials_)](
+  parts.inquire = [inquire = InquireForMaps(directory_->identity(), &maps_,
+                                            data_dir_, credentials_)](
                       const kv::Address& to, absl::Duration timeout) {
     auto map = inquire(to, timeout);
     if (IsTooNew(map.status())) DieOf(map.status());
     return map;
   };
   parts.offer = [this](const kv::Address& to, const kv::ClusterMap& map) {
-    OfferMap(to, map, *directory_, credentials_, MapSeeker::kTimeout);
+    OfferMap(to, map, *directory_, credentials_, MapSeeker::kTimeout,
+             strangers_.get());
   };
   for (const kv::ServerLine& line : file_.servers) {
     if (!(line.address == self_.address)) parts.others.push_back(line.address);

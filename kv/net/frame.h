@@ -94,10 +94,10 @@ class FrameParser {
   // Once Next() has no more: frees a large buffer that holds no part of a
   // frame. Returns the size of a large buffer that remains, or 0.
   size_t Shrink();
-
- private:
+  // Once Next() has no more: the bytes of an incomplete frame.
   size_t waiting() const { return end_ - begin_; }
 
+ private:
   uint32_t max_payload_;
   size_t kept_bytes_ = 0;
   size_t small_frames_ = 0;  // since the last large one

@@ -119,7 +119,8 @@ absl::Status RpcServer::Listen() {
           options_.transport.cluster_id, options_.transport.self,
           options_.address, [this] { return healthy_; }, options_.problems,
           options_.notices, options_.tick_ms, options_.await_restore,
-          options_.resources, options_.slow_log, options_.history});
+          options_.resources, options_.slow_log, options_.history,
+          options_.transport.strangers});
   admin_ = std::make_unique<AdminService>(loop_.get(), options_.admin);
   health_ = std::make_unique<HealthService>(loop_.get());
   poller_ = std::make_unique<Poller>();
@@ -135,7 +136,8 @@ absl::Status RpcServer::Listen() {
       loop_->shared(), options_.clock, &dispatcher_,
       ClientPort::Options{options_.key_value.stream,
                           options_.transport.cluster_id,
-                          options_.transport.self, options_.address});
+                          options_.transport.self, options_.address,
+                          options_.transport.process, options_.generation});
   options_.node.cluster_id = options_.transport.cluster_id;
   node_ =
       std::make_unique<NodeService>(loop_.get(), &raft_service_, options_.node);

@@ -112,8 +112,8 @@ class Host::Impl final : public Host {
     snapshots.gate = gate_;
     for (int i = 0; i < options_.loops; ++i) {
       loops_.push_back(std::make_unique<Loop>(
-          options_, parts_, &conditions_, &pulse_, &directory_, &guard_,
-          &local_slots_, parts_.random->Next(), snapshots,
+          options_, parts_, &conditions_, &pulse_, health_.get(), &directory_,
+          &guard_, &local_slots_, parts_.random->Next(), snapshots,
           [this](raft::NodeId to, NodeMessage message) {
             if (to == options_.self) {
               return OnTaskMessage(to, std::move(message));
@@ -145,6 +145,12 @@ class Host::Impl final : public Host {
     }
   }
   void OnPeerGone(raft::NodeId peer) override;
+  void OnPeerBacklog(raft::NodeId peer) override {
+    pulse_.Heard(peer);
+    PostToLoops([peer](Loop& loop, Turn&) {
+      for (const auto& replica : loop.replicas()) replica->PeerDelayed(peer);
+    });
+  }
   void OnTaskMessage(raft::NodeId from, NodeMessage message) {
     std::optional<TaskCall> call = RouteToTask(from, std::move(message));
     if (call) Call(*std::move(call));
@@ -173,6 +179,7 @@ class Host::Impl final : public Host {
     if (conditions_.Tick()) TellPeers(NodeMessage::Kind::kDiskLow);
     WatchDisk();
     ReportZone();
+    WatchLeaders();
     for (raft::NodeId node : pulse_.Tick()) {
       PostToLoops(
           [node](Loop& loop, Turn& turn) { loop.PeerSilent(node, turn); });
@@ -236,6 +243,7 @@ class Host::Impl final : public Host {
   }
   // Repeated until the cluster map has it.
   void ReportZone();
+  void WatchLeaders();
   // In the background.
   void TellLoad();
   void OnNewMap();
@@ -247,11 +255,14 @@ class Host::Impl final : public Host {
   RecoveryGuard guard_{parts_.maps};
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<uint64_t> zone_ticks_{0};
+  std::atomic<uint64_t> health_ticks_{0};
   std::atomic<bool> looking_after_{false};
   std::atomic<bool> disk_asked_{false};
   std::atomic<bool> peer_connected_{false};  // since the last disk check
   std::atomic<bool> receiving_{false};       // slots or a new replica
   NodePulse pulse_;
+  const std::shared_ptr<ServerHealth> health_ = std::make_shared<ServerHealth>(
+      options_.self, parts_.maps, parts_.transport);
   MapSpreader spreader_;
   DirectoryClient directory_;
   NodeReports reports_;  // the background's
@@ -349,6 +360,10 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
       return;
     case NodeMessage::Kind::kDiskCritical:
       conditions_.NoteCritical(from);
+      return;
+    case NodeMessage::Kind::kUnreachable:
+    case NodeMessage::Kind::kObstacle:
+      health_->OnMessage(from, message.kind);
       return;
     case NodeMessage::Kind::kRoom: {
       auto report = DecodeRoomReport(message.payload);
@@ -452,6 +467,15 @@ void Host::Impl::ReportZone() {
   directory_.Send(kv::SetZone{options_.self, options_.zone});
 }
 
+void Host::Impl::WatchLeaders() {
+  if (++health_ticks_ % options_.raft.ticks_per_second != 0) return;
+  std::vector<raft::NodeId> leaders;
+  for (const auto& loop : loops_) loop->AddLeaders(&leaders);
+  std::erase(leaders, options_.self);
+  std::ranges::sort(leaders);
+  health_->Tick(leaders);
+}
+
 void Host::Impl::OnNewMap() {
   guard_.OnNewMap();
   directory_.neighbors().OnNewMap();
@@ -477,6 +501,8 @@ void Host::Impl::CollectStats(absl::AnyInvocable<void(HostStats)> done) {
   HostStats stats;
   stats.map_epoch = parts_.maps->Get()->epoch;
   stats.store_flushes = flusher_.flushes();
+  stats.self = options_.self;
+  stats.health = health_->Stats();
   auto gather = std::make_shared<Gather<HostStats>>(
       loops_.size(), std::move(stats),
       [done = std::move(done)](HostStats all) mutable {

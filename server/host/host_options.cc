@@ -14,6 +14,7 @@ raft::Options RaftOptions(const Settings& settings) {
   raft::Options options;
   options.election_timeout_ticks = settings.election_timeout_ticks;
   options.heartbeat_ticks = settings.heartbeat_ticks;
+  options.ticks_per_second = std::max<uint32_t>(1, 1000 / settings.tick_ms);
   options.gone_timeout_ticks = settings.gone_timeout_ticks;
   options.quiesce_after_ticks = settings.quiesce_after_ticks;
   options.read_rounds_to_majority = true;

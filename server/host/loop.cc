@@ -49,13 +49,15 @@ size_t KeysEach(size_t turn_keys, const Turn& turn) {
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
            NodeConditions* conditions, const NodePulse* nodes,
-           DirectoryClient* directory, const RecoveryGuard* recovery,
-           LocalSlots* local_slots, uint64_t seed, SnapshotContext snapshots,
+           ServerHealth* health, DirectoryClient* directory,
+           const RecoveryGuard* recovery, LocalSlots* local_slots,
+           uint64_t seed, SnapshotContext snapshots,
            std::function<void(raft::NodeId, NodeMessage)> send)
     : options_(options),
       parts_(parts),
       conditions_(conditions),
       nodes_(nodes),
+      health_(health),
       local_slots_(local_slots),
       random_(std::make_unique<SeededRandom>(seed)),
       snapshots_(std::move(snapshots)),
@@ -310,6 +312,7 @@ void Loop::HandleTick(Turn& turn) {
       balance_.Due(ticks_)) {
     BalanceLeaders(turn);
   }
+  if (ticks_ % options_.raft.ticks_per_second == 0 && !stopping_) GiveWay(turn);
   // At once, and again while somebody could not take over.
   const bool low = conditions_->disk_low();
   const bool now_low = low && !was_low_;
@@ -355,9 +358,8 @@ void Loop::BalanceLeaders(Turn& turn) {
     groups.push_back(replica->BalanceView());
     absl::c_copy_if(groups.back().voters,
                     std::back_inserter(groups.back().preferred), preferred);
-    std::erase_if(groups.back().able, [this](raft::NodeId peer) {
-      return conditions_->IsLow(peer) || !parts_.transport->Connected(peer);
-    });
+    std::erase_if(groups.back().able,
+                  [this](raft::NodeId peer) { return !IsGoodLeader(peer); });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
     LogInfo(EventType::kLeader, move.group, ": transferring leadership to ",
@@ -368,6 +370,24 @@ void Loop::BalanceLeaders(Turn& turn) {
     ++stats_.leader_moves;
     Replica* replica = Find(move.group);
     replica->HandOverTo([&](raft::NodeId peer) { return peer == move.to; });
+    replica->Touch(turn);
+  }
+}
+
+bool Loop::IsGoodLeader(raft::NodeId peer) const {
+  return !conditions_->IsLow(peer) && !health_->WasObstacle(peer) &&
+         parts_.transport->Connected(peer);
+}
+
+void Loop::GiveWay(Turn& turn) {
+  for (Replica* replica : active_) {
+    if (replica->TakeSlowDisk()) health_->NoteSlowDisk();
+  }
+  if (!health_->HasTrouble()) return;
+  for (const auto& replica : replicas_) {
+    if (!replica->IsLeader()) continue;
+    replica->GiveWay(health_,
+                     [this](raft::NodeId peer) { return IsGoodLeader(peer); });
     replica->Touch(turn);
   }
 }
@@ -490,6 +510,11 @@ raft::NodeId Loop::LeaderOf(raft::GroupId group) const {
   const std::lock_guard lock(leaders_mutex_);
   const auto found = leaders_.find(group);
   return found == leaders_.end() ? raft::NodeId() : found->second;
+}
+
+void Loop::AddLeaders(std::vector<raft::NodeId>* leaders) const {
+  const std::lock_guard lock(leaders_mutex_);
+  for (const auto& [group, leader] : leaders_) leaders->push_back(leader);
 }
 
 void Loop::SendMessages(Turn& turn) {

@@ -61,7 +61,7 @@ using InboxEvent =
 class Loop {
  public:
   Loop(const HostOptions& options, const HostParts& parts,
-       NodeConditions* conditions, const NodePulse* nodes,
+       NodeConditions* conditions, const NodePulse* nodes, ServerHealth* health,
        DirectoryClient* directory, const RecoveryGuard* recovery,
        LocalSlots* local_slots, uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
@@ -117,6 +117,7 @@ class Loop {
     return leaderless_.load(std::memory_order_relaxed) == 0;
   }
   raft::NodeId LeaderOf(raft::GroupId group) const;
+  void AddLeaders(std::vector<raft::NodeId>* leaders) const;
 
  private:
   // Runs turns until the inbox is empty or another thread owns the loop.
@@ -144,6 +145,10 @@ class Loop {
   void BalanceLeaders(Turn& turn);
   // Hands what this node leads to members that have room on their disks.
   void HandOverForSpace(Turn& turn);
+  // Hands over the groups for which this node is the obstacle.
+  void GiveWay(Turn& turn);
+  // Whether this node may make the peer a leader without need.
+  bool IsGoodLeader(raft::NodeId peer) const;
   void HandleDurable(DurableEvent event, Turn& turn);
   // Those in which something waits.
   void TouchWaiting(Turn& turn);
@@ -189,6 +194,7 @@ class Loop {
   const HostParts parts_;
   NodeConditions* const conditions_;
   const NodePulse* const nodes_;
+  ServerHealth* const health_;
   LocalSlots* const local_slots_;
   std::unique_ptr<raft::Random> random_;
   SnapshotContext snapshots_;

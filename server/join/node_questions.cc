@@ -5,7 +5,9 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "kv/cluster/cluster_identity.h"
 #include "kv/directory/directory.h"
 #include "server/join/server_names.h"
 #include "server/join/waiting_server.h"
@@ -73,33 +75,47 @@ absl::StatusOr<JoinReply> AskToJoin(const kv::Address& to,
   return reply;
 }
 
+// Whether the server that has the map `theirs` belongs to another cluster.
+// Without two generations, only `met_as_another` shows that: it has met this
+// server's id with another data directory.
+bool IsOtherCluster(const Identity& own, const kv::ClusterMap& ours,
+                    const kv::ClusterMap& theirs, bool met_as_another) {
+  if (theirs.cluster_id != ours.cluster_id) return true;
+  if (theirs.generation == ours.generation ||
+      theirs.recovery.Succeeds(ours.generation) ||
+      ours.recovery.Succeeds(theirs.generation)) {
+    return false;
+  }
+  const kv::NodeInfo* self = theirs.FindNode(own.node);
+  return kv::GenerationsDiffer(theirs.generation, ours.generation) ||
+         (met_as_another && self != nullptr &&
+          self->state != kv::NodeState::kLeft);
+}
+
+void NoteStranger(const kv::Address& address, const kv::ClusterMap& theirs,
+                  Strangers* strangers) {
+  strangers->Note(address.host,
+                  absl::StrCat("runs as ", address.ToString(), " and ",
+                               kv::DescribeStranger(kv::IdentityOf(theirs))));
+}
+
 // Threads: any.
 class OfferReceiver {
  public:
   void Receive(const InquireCall& call, const DataDirectory& own,
-               MapHolder* maps) {
+               MapHolder* maps, Strangers* strangers) {
     const absl::StatusOr<MapHolder::Map> map = decoder_.Decode(call.map);
-    if (!map.ok() || (*map)->cluster_id != own.identity().cluster_id ||
-        HandleOffer(*map, call.incarnations, own, maps)) {
-      return;
+    const auto address = kv::Address::Parse(call.address);
+    if (!map.ok() || !address.ok()) return;
+    if (IsOtherCluster(own.identity(), *maps->Get(), **map,
+                       /*met_as_another=*/false) ||
+        !HandleOffer(*map, call.incarnations, own, maps)) {
+      NoteStranger(*address, **map, strangers);
     }
-    {
-      const std::lock_guard lock(mutex_);
-      if (MonotonicTime() - warned_at_ < kOtherLifePause) return;
-      warned_at_ = MonotonicTime();
-    }
-    LogWarn(EventType::kStorage, LogField("peer", call.address), call.address,
-            " is running with the data of another cluster with the same id: "
-            "one of the two clusters was created from empty data directories "
-            "while servers of the other still had data. Clients cannot tell "
-            "them apart, and a request may reach either. Stop the servers of "
-            "the cluster that you do not need");
   }
 
  private:
   MapDecoder decoder_;
-  std::mutex mutex_;  // guards `warned_at_`
-  absl::Time warned_at_ = absl::InfinitePast();
 };
 
 }  // namespace
@@ -133,10 +149,10 @@ ServerQuestions OverTheNetwork(
 
 std::function<absl::StatusOr<kv::ClusterMap>(const kv::Address& to,
                                              absl::Duration timeout)>
-InquireForMaps(const Identity& own, const std::string& data_dir,
-               const Credentials& credentials) {
+InquireForMaps(const Identity& own, const MapHolder* maps,
+               const std::string& data_dir, const Credentials& credentials) {
   const auto told = std::make_shared<absl::Time>(absl::InfinitePast());
-  return [own, data_dir, told, security = credentials.to_servers](
+  return [own, maps, data_dir, told, security = credentials.to_servers](
              const kv::Address& to,
              absl::Duration timeout) -> absl::StatusOr<kv::ClusterMap> {
     const auto address = kv::Address::Parse(own.address);
@@ -160,38 +176,50 @@ InquireForMaps(const Identity& own, const std::string& data_dir,
           "an empty one. If this directory has the data you need, keep it "
           "and stop those servers first");
     }
+    if (IsOtherCluster(own, *maps->Get(), *answer->map,
+                       answer->met_as_another)) {
+      return absl::UnavailableError("that server belongs to another cluster");
+    }
     return *answer->map;
   };
 }
 
 void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
               const DataDirectory& own, const Credentials& credentials,
-              absl::Duration timeout) {
-  InquireAt(to.ToString(),
-            {.address = own.identity().address,
-             .map = kv::EncodeClusterMap(map),
-             .incarnations = own.Incarnations()},
-            timeout, credentials.to_servers.get())
-      .IgnoreError();
+              absl::Duration timeout, Strangers* strangers) {
+  const auto answer = InquireAt(to.ToString(),
+                                {.address = own.identity().address,
+                                 .incarnation = own.identity().incarnation,
+                                 .map = kv::EncodeClusterMap(map),
+                                 .incarnations = own.Incarnations()},
+                                timeout, credentials.to_servers.get());
+  if (!answer.ok() || answer->is_new) return;
+  const absl::StatusOr<kv::ClusterMap> theirs = DecodeMap(answer->map);
+  if (theirs.ok() &&
+      IsOtherCluster(own.identity(), map, *theirs, answer->met_as_another)) {
+    NoteStranger(to, *theirs, strangers);
+  }
 }
 
 NodeService::Rules AnswerOverTheNetwork(
-    MapHolder* maps, DataDirectory* directory,
+    MapHolder* maps, DataDirectory* directory, Strangers* strangers,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose) {
   NodeService::Rules rules;
-  rules.inquire = [maps, directory, offers = std::make_shared<OfferReceiver>()](
-                      const InquireCall& call) {
-    if (!call.map.empty()) offers->Receive(call, *directory, maps);
-    const InquiryReply reply =
-        HandleInquiry(*maps, *directory, call.address, call.incarnation);
-    return InquireAnswer{reply.map->cluster_id,
-                         kv::EncodeClusterMap(*reply.map),
-                         reply.met,
-                         reply.is_new,
-                         reply.met_as_another,
-                         0,
-                         reply.vouched};
-  };
+  rules.inquire =
+      [maps, directory, strangers,
+       offers = std::make_shared<OfferReceiver>()](const InquireCall& call) {
+        if (!call.map.empty())
+          offers->Receive(call, *directory, maps, strangers);
+        const InquiryReply reply =
+            HandleInquiry(*maps, *directory, call.address, call.incarnation);
+        return InquireAnswer{reply.map->cluster_id,
+                             kv::EncodeClusterMap(*reply.map),
+                             reply.met,
+                             reply.is_new,
+                             reply.met_as_another,
+                             0,
+                             reply.vouched};
+      };
   rules.join = [maps, propose = std::move(propose)](
                    const JoinCall& call,
                    absl::AnyInvocable<void(absl::StatusOr<JoinAnswer>)> done) {

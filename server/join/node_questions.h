@@ -9,6 +9,7 @@
 #include "server/join/data_directory.h"
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
+#include "server/peer/strangers.h"
 #include "server/rpc/credentials.h"
 #include "server/rpc/node_service.h"
 
@@ -21,20 +22,22 @@ ServerQuestions OverTheNetwork(
     const Credentials& credentials);
 
 // For a server that misses the others (map_seeker.h). Its log says it when
-// these have met another life of its data directory.
+// these have met another life of its data directory. The maps of strangers are
+// not returned. `maps` outlives the function.
 std::function<absl::StatusOr<kv::ClusterMap>(const kv::Address& to,
                                              absl::Duration timeout)>
-InquireForMaps(const Identity& own, const std::string& data_dir,
-               const Credentials& credentials);
+InquireForMaps(const Identity& own, const MapHolder* maps,
+               const std::string& data_dir, const Credentials& credentials);
 
-// Sends `map` to a server, which may not be running. Blocks up to the timeout.
+// Sends `map` to a server, which may not be running, or be a stranger. Blocks
+// up to the timeout.
 void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
               const DataDirectory& own, const Credentials& credentials,
-              absl::Duration timeout);
+              absl::Duration timeout, Strangers* strangers);
 
 // The side of the one that is asked. All must outlive the service.
 NodeService::Rules AnswerOverTheNetwork(
-    MapHolder* maps, DataDirectory* directory,
+    MapHolder* maps, DataDirectory* directory, Strangers* strangers,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose);
 
 }  // namespace kv739::server

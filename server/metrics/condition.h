@@ -6,6 +6,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -37,6 +38,7 @@ struct Condition {
   SecurityMonitor::Report security;
   int64_t token_expires_unix = 0;  // the earliest; 0: no token expires
   std::optional<uint64_t> groups_at_zone_risk = {};  // none: there are no zones
+  std::map<std::string, std::string> strangers = {};  // as Strangers::Recent()
 
   // A write of the log that takes longer hangs.
   static constexpr absl::Duration kMaxSync = absl::Seconds(5);

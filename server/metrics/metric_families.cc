@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -106,13 +107,12 @@ class Family {
   MetricFamily family_;
 };
 
-// `core` is a leader's. A voter that is silent or needs a snapshot has failed.
+// `core` is a leader's. A voter that is behind has failed.
 int64_t FailuresTolerated(const raft::CoreStatus& core) {
   const auto margin = [&core](const std::vector<raft::NodeId>& voters) {
     const int64_t failed =
         std::ranges::count_if(core.peers, [&](const raft::PeerProgress& peer) {
-          return (!peer.recently_active || peer.needs_snapshot) &&
-                 std::ranges::binary_search(voters, peer.id);
+          return peer.behind && std::ranges::binary_search(voters, peer.id);
         });
     return std::max<int64_t>(0, (std::ssize(voters) - 1) / 2 - failed);
   };
@@ -145,6 +145,15 @@ class Builder {
       Namespaces(source.host->replicas, source.namespaces);
       Requests(*source.host);
       Host(*source.host);
+      Impairments(*source.host);
+    }
+    {
+      Family family(
+          &out_, MetricType::Gauge, "kv739_stranger",
+          "1 for each host with a server of another cluster, or a copy of a "
+          "member, that this server has met in the last 10 s.");
+      for (const auto& [host, sentence] : source.condition.strangers)
+        family.Add({{"host", host}}, 1);
     }
     Restore(source.restore);
     if (source.wal) Wal(*source.wal);
@@ -274,6 +283,7 @@ class Builder {
   void FrontEnds(const RequestCounts& counts);
   void Redis(const RedisCounts& counts);
   void Host(const HostStats& host);
+  void Impairments(const HostStats& host);
   void Wal(const wal::WalStats& wal);
   void Syncs(const SyncMonitor::Snapshot& syncs);
   void Peers(const std::vector<PeerConnectionStats>& peers);
@@ -686,6 +696,24 @@ void Builder::Redis(const RedisCounts& counts) {
   for (const auto& [name, count] : counts.unknown()) {
     family.Add({{"command", name}}, static_cast<double>(count));
   }
+}
+
+void Builder::Impairments(const HostStats& host) {
+  std::set<std::pair<std::string, std::string>> found;
+  if (host.health.slow_disk) found.emplace(address_of_(host.self), "slow_disk");
+  for (const auto& [peer, why] : host.health.unreachable)
+    found.emplace(address_of_(peer), "unreachable");
+  for (const ReplicaStats& replica : host.replicas) {
+    for (const raft::PeerProgress& peer : replica.core.peers) {
+      if (peer.behind && peer.recently_active && !peer.learner)
+        found.emplace(address_of_(peer.id), "behind");
+    }
+  }
+  Family family(&out_, MetricType::Gauge, "kv739_member_impaired",
+                "1 for each running member that does not do its work, as this "
+                "server sees it.");
+  for (const auto& [member, reason] : found)
+    family.Add({{"member", member}, {"reason", reason}}, 1);
 }
 
 void Builder::Host(const HostStats& host) {

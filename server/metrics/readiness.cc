@@ -30,6 +30,8 @@ std::string WhyNotServing(const ReplicaStats& replica, bool isolated) {
     return std::string(kNoLeaderReason);
   }
   if (replica.receiving) return "receiving a snapshot";
+  if (replica.catching_up && KnowsLeader(replica))
+    return "catching up with the leader";
   const uint64_t behind = core.commit.value() - core.applied.value();
   if (behind > kMaxUnapplied) return absl::StrCat(behind, " entries to apply");
   return "";
@@ -70,6 +72,11 @@ std::vector<std::string> WhyNotReady(const ServerState& server,
   const bool isolated = std::ranges::none_of(host->replicas, KnowsLeader);
   for (const ReplicaStats& replica : host->replicas) {
     add(replica.group, WhyNotServing(replica, isolated));
+    const raft::NodeId leader = replica.core.soft.leader;
+    if (host->health.unreachable.contains(leader) &&
+        !(server.forwards_to && server.forwards_to(leader))) {
+      add(replica.group, "this server cannot connect to the leader");
+    }
   }
   for (const kv::GroupInfo& group : server.map->groups) {
     if (MustStillJoin(server, group, *host)) {

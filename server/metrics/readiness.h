@@ -24,6 +24,8 @@ struct ServerState {
   std::shared_ptr<const kv::ClusterMap> map;
   Condition condition;
   bool stopping = false;
+  // Whether requests have a connection to the peer.
+  std::function<bool(raft::NodeId)> forwards_to = nullptr;
 };
 
 struct ReadinessSources {

@@ -84,6 +84,7 @@ struct Encoder {
     w->set_commit(m.commit.value());
     w->set_round(m.round);
     w->set_quiesce(m.quiesce);
+    w->set_behind(m.behind);
   }
   void operator()(const raft::HeartbeatResponse& m) const {
     wire::HeartbeatResponse* w = out->mutable_heartbeat_response();
@@ -190,8 +191,8 @@ absl::StatusOr<raft::Message> DecodeKind(Term term, wire::GroupMessage* in) {
     }
     case wire::GroupMessage::kHeartbeat:
       return raft::Heartbeat{term, Index(in->heartbeat().commit()),
-                             in->heartbeat().round(),
-                             in->heartbeat().quiesce()};
+                             in->heartbeat().round(), in->heartbeat().quiesce(),
+                             in->heartbeat().behind()};
     case wire::GroupMessage::kHeartbeatResponse:
       return raft::HeartbeatResponse{term, in->heartbeat_response().round(),
                                      in->heartbeat_response().promise()};

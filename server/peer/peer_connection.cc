@@ -34,12 +34,13 @@ uint64_t Nanos(absl::Duration duration) {
 
 bool IsNodeMessageKind(uint32_t kind) {
   return kind >= static_cast<uint32_t>(NodeMessage::Kind::kMap) &&
-         kind <= static_cast<uint32_t>(NodeMessage::Kind::kRoster);
+         kind <= static_cast<uint32_t>(NodeMessage::Kind::kObstacle);
 }
 
 // A batch without messages.
-std::string LevelPayload() {
+std::string LevelPayload(uint64_t process) {
   wire::PeerBatch batch;
+  batch.set_process(process);
   batch.set_feature_level(kv::kFeatureLevel);
   return batch.SerializeAsString();
 }
@@ -55,6 +56,8 @@ PeerConnection::PeerConnection(Owner* owner, Stream stream,
       expected_(expected),
       own_(owner->OwnIdentity()),
       max_queue_bytes_(owner->max_queue_bytes()),
+      process_(owner->process()),
+      heartbeat_nanos_(Nanos(owner->heartbeat_interval())),
       parser_(kMaxFirstPayload),
       heard_at_(Poller::NowNanos()),
       stream_(std::move(stream)) {}
@@ -96,31 +99,64 @@ absl::Status PeerConnection::Greet(const PeerIdentity& identity) {
       owner_->Admit(identity, expected_, RemoteHostOf(fd()));
   if (!link.ok()) return link.status();
   theirs_ = identity;
-  {
-    const std::lock_guard lock(mutex_);
-    link_ = *std::move(link);
-    link_->queue_bytes += queue_bytes_;
-  }
+  claimed_ = *std::move(link);
   parser_.set_max_payload(kMaxPayload);
   parser_.KeepLargeBuffer();
-  if (!expected_) {
-    PeerIdentity own = own_;
-    own.to = identity.from;
-    OutgoingFrame hello(EncodeHelloPayload(own));
-    const std::lock_guard lock(mutex_);
-    Put(FrameType::kHello, &hello, 0, false);
-  } else {
-    owner_->OnLevel(theirs_.from, 0);
-    confirmed_.store(true);
-    ++link_->connects;
+  if (expected_) {
+    Attach();
+    return absl::OkStatus();
   }
+  PeerIdentity own = own_;
+  own.to = identity.from;
+  OutgoingFrame hello(EncodeHelloPayload(own));
+  const std::lock_guard lock(mutex_);
+  Put(FrameType::kHello, &hello, 0, false);
+  return absl::OkStatus();
+}
+
+void PeerConnection::Attach() {
+  {
+    const std::lock_guard lock(mutex_);
+    link_ = claimed_;
+    link_->queue_bytes += queue_bytes_;
+  }
+  link_->process = their_process_;
+  owner_->OnLevel(theirs_.from, 0);
+  confirmed_.store(true);
+  ++link_->connects;
+  // Before other threads can send: the first batch must name the process.
+  if (expected_) Announce(/*anyway=*/true);
   const std::shared_ptr<PeerConnection> old = link_->Attach(shared_from_this());
   if (old != nullptr) {
     old->End(absl::AbortedError("replaced by a newer connection"));
   }
-  // Also what has changed since the hello, when nobody knew the connection.
-  Announce(/*anyway=*/static_cast<bool>(expected_));
-  return absl::OkStatus();
+  // What has changed while nobody knew the connection.
+  Announce(/*anyway=*/false);
+}
+
+void PeerConnection::Hold(const Frame& frame) {
+  const std::string payload(frame.payload);
+  held_.emplace(payload, frame.map_epoch);
+  if (read_batch_.ParseFromString(payload))
+    their_process_ = read_batch_.process();
+  owner_->poller()->Change(watch_, stream_.fd(), 0);
+  owner_->Verify(shared_from_this());
+}
+
+void PeerConnection::Resume() {
+  if (ended_) return;
+  const auto [payload, map_epoch] = *std::exchange(held_, std::nullopt);
+  {
+    const std::lock_guard lock(mutex_);
+    want_writes_ = queue_.empty();  // differs, so the events are set
+    WantWrites(!queue_.empty());
+  }
+  Attach();
+  their_epoch_ = ~map_epoch;  // differs: is told of now
+  absl::Status status = OnFrame({FrameType::kBatch, map_epoch, payload});
+  if (status.ok()) status = TakeFrames();
+  if (!status.ok()) return End(status);
+  if (!ended_ && stream_.HasMore()) Read();
 }
 
 void PeerConnection::End(const absl::Status& status) {
@@ -139,7 +175,7 @@ void PeerConnection::End(const absl::Status& status) {
 }
 
 void PeerConnection::CheckTime(uint64_t now_nanos) {
-  const bool greeted = link_ != nullptr && (confirmed_.load() || expected_);
+  const bool greeted = link_ != nullptr;
   const absl::Duration patience = greeted ? kMaxSilence : kMaxGreeting;
   if (now_nanos - std::min(now_nanos, heard_at_) > Nanos(patience)) {
     End(absl::DeadlineExceededError(
@@ -168,6 +204,8 @@ void PeerConnection::CheckTime(uint64_t now_nanos) {
 // ---- receiving ----
 
 void PeerConnection::OnReady(uint32_t events) {
+  // Only an error is reported while it waits for no event.
+  if (held_) return End(absl::UnavailableError("closed by the other side"));
   if ((events & EPOLLOUT) != 0) {
     const std::lock_guard lock(mutex_);
     if (!closed_) Flush();
@@ -178,8 +216,8 @@ void PeerConnection::OnReady(uint32_t events) {
 void PeerConnection::Read() {
   absl::Status status;
   // Only this thread closes the socket.
-  for (size_t i = 0;
-       (i < kReadsPerTurn || stream_.HasMore()) && status.ok() && !ended_;
+  for (size_t i = 0; (i < kReadsPerTurn || stream_.HasMore()) && status.ok() &&
+                     !ended_ && !held_;
        ++i) {
     const absl::Span<char> room = parser_.Room();
     const ssize_t n = stream_.Read(room);
@@ -192,6 +230,7 @@ void PeerConnection::Read() {
       heard_at_ = Poller::NowNanos();
       parser_.Filled(static_cast<size_t>(n));
       status = TakeFrames();
+      if (parser_.waiting() > 0 && heard_at_ >= backlog_at_) NoteBacklog();
       // Most likely there is no more; epoll says so if there is.
       if (status.ok() && static_cast<size_t>(n) < room.size()) return;
     }
@@ -199,11 +238,21 @@ void PeerConnection::Read() {
   if (!status.ok()) End(status);
 }
 
+void PeerConnection::NoteBacklog() {
+  if (link_ == nullptr || ended_) return;
+  backlog_at_ = std::max(backlog_at_ + heartbeat_nanos_, heard_at_);
+  owner_->OnBacklog(theirs_.from);
+  wire::PeerBatch batch;
+  batch.set_backlog(true);
+  OutgoingFrame frame(batch.SerializeAsString());
+  SendBatch(&frame, 0, /*is_map=*/false);
+}
+
 absl::Status PeerConnection::TakeFrames() {
-  while (!ended_) {
+  while (!ended_ && !held_) {
     absl::StatusOr<std::optional<Frame>> frame = parser_.Next();
     if (!frame.ok()) {
-      if (link_ != nullptr) ++link_->malformed_messages;
+      if (claimed_ != nullptr) ++claimed_->malformed_messages;
       return frame.status();
     }
     if (!frame->has_value()) break;
@@ -216,8 +265,8 @@ absl::Status PeerConnection::TakeFrames() {
 absl::Status PeerConnection::OnFrame(const Frame& frame) {
   switch (frame.type) {
     case FrameType::kHello: {
-      if (link_ != nullptr) {
-        ++link_->malformed_messages;
+      if (claimed_ != nullptr) {
+        ++claimed_->malformed_messages;
         return absl::InvalidArgumentError("duplicate hello frame");
       }
       const auto identity = DecodeHelloPayload(frame.payload);
@@ -234,14 +283,12 @@ absl::Status PeerConnection::OnFrame(const Frame& frame) {
     default:
       return absl::InvalidArgumentError("client frame on a peer connection");
   }
-  if (link_ == nullptr) {
+  if (claimed_ == nullptr) {
     return absl::InvalidArgumentError("messages before the hello frame");
   }
-  if (!confirmed_.load()) {
-    owner_->OnLevel(theirs_.from, 0);
-    confirmed_.store(true);
-    ++link_->connects;
-    their_epoch_ = ~frame.map_epoch;  // differs: is told of now
+  if (link_ == nullptr) {
+    Hold(frame);
+    return absl::OkStatus();
   }
   link_->received_bytes += kFrameHeaderBytes + frame.payload.size();
   HearEpoch(frame.map_epoch);
@@ -270,6 +317,8 @@ absl::Status PeerConnection::Receive(absl::string_view payload) {
     return absl::InvalidArgumentError("malformed batch of messages");
   }
   HearLevel(read_batch_.feature_level());
+  if (read_batch_.process() != 0) link_->process = read_batch_.process();
+  if (read_batch_.backlog()) owner_->OnBacklog(theirs_.from);
   // First: a map may explain the messages of groups.
   absl::Status status = ReceiveNodeMessages();
   if (status.ok()) ReceiveMessages();
@@ -289,6 +338,8 @@ absl::Status PeerConnection::ReceiveNodeMessages() {
       continue;
     }
     ++link_->received_messages;
+    if (in.kind() == static_cast<uint32_t>(NodeMessage::Kind::kPulse))
+      OnHeartbeat();
     owner_->OnNodeMessage(theirs_.from,
                           {static_cast<NodeMessage::Kind>(in.kind()),
                            std::move(*in.mutable_payload())});
@@ -302,6 +353,7 @@ void PeerConnection::ReceiveMessages() {
   messages.reserve(static_cast<size_t>(read_batch_.messages_size()));
   for (wire::GroupMessage& in : *read_batch_.mutable_messages()) {
     absl::StatusOr<GroupMessage> message = DecodeMessage(&in);
+    if (in.has_heartbeat() || in.has_heartbeat_response()) OnHeartbeat();
     if (message.ok()) {
       messages.push_back(*std::move(message));
     } else {
@@ -377,7 +429,7 @@ void PeerConnection::SendBatch(OutgoingFrame* frame, uint64_t messages,
 }
 
 void PeerConnection::Announce(bool anyway) {
-  OutgoingFrame frame(anyway ? LevelPayload() : std::string());
+  OutgoingFrame frame(anyway ? LevelPayload(process_) : std::string());
   const std::lock_guard lock(mutex_);
   if (closed_ || !HasRoom(frame.size())) return;
   if (!anyway && said_epoch_ == map_epoch_->load()) return;

@@ -9,6 +9,14 @@
 // batch also says what the program knows (kv/base/types.h), and the accepting
 // side answers with one.
 //
+// The opening side's first batch names its process. The accepting side reads no
+// further until Owner::Verify() has admitted that process, and only then does
+// the connection take the place of an older one.
+//
+// Heartbeats may wait behind large frames on a slow link. The side that gets
+// parts of frames but no heartbeats tells its owner and the other side, once
+// for each heartbeat interval.
+//
 // A message leaves in the thread that sends it when the socket takes it,
 // without waking any other; what the socket does not take waits, encoded, in a
 // queue bounded in bytes, and the poller's thread goes on with it. Every frame
@@ -30,7 +38,9 @@
 #include <deque>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -66,6 +76,11 @@ class PeerConnection : public Poller::Watcher,
     virtual absl::StatusOr<std::shared_ptr<PeerLink>> Admit(
         const PeerIdentity& identity, raft::NodeId expected,
         absl::string_view remote_host) = 0;
+    virtual uint64_t process() const = 0;
+    virtual absl::Duration heartbeat_interval() const = 0;
+    // Calls Resume() or End() of the connection, later.
+    virtual void Verify(std::shared_ptr<PeerConnection> connection) = 0;
+    virtual void OnBacklog(raft::NodeId from) = 0;
     // Messages of groups, for the end of the turn.
     virtual void AddMessages(raft::NodeId from,
                              std::vector<GroupMessage> messages) = 0;
@@ -104,6 +119,9 @@ class PeerConnection : public Poller::Watcher,
   // Answers a hello, as the accepting side. May end at once.
   void Accept(const PeerIdentity& identity);
 
+  // Its process is the member. Does nothing after the end.
+  void Resume();
+
   void Send(std::vector<GroupMessage> messages);
   // A map takes the place of the one that waits.
   void SendToNode(NodeMessage message);
@@ -120,6 +138,11 @@ class PeerConnection : public Poller::Watcher,
   raft::NodeId expected() const { return expected_; }
   bool came_up() const { return link_ != nullptr; }
   int fd() const { return stream_.fd(); }
+  bool has_tls() const { return stream_.has_tls(); }
+  bool ended() const { return ended_; }
+  // What the other side has said of itself.
+  const std::shared_ptr<PeerLink>& claimed() const { return claimed_; }
+  uint64_t process() const { return their_process_; }
 
  private:
   struct Waiting {  // a frame, encoded
@@ -137,6 +160,11 @@ class PeerConnection : public Poller::Watcher,
   absl::Status TakeFrames();
   absl::Status OnFrame(const Frame& frame);
   absl::Status Greet(const PeerIdentity& identity);
+  void Attach();
+  // Of the accepting side, at the first batch.
+  void Hold(const Frame& frame);
+  void OnHeartbeat() { backlog_at_ = heard_at_ + 2 * heartbeat_nanos_; }
+  void NoteBacklog();
   void HearEpoch(uint64_t map_epoch);
   void HearLevel(uint32_t level);
   absl::Status Receive(absl::string_view payload);
@@ -167,6 +195,8 @@ class PeerConnection : public Poller::Watcher,
   const raft::NodeId expected_;
   const PeerIdentity own_;
   const uint64_t max_queue_bytes_;
+  const uint64_t process_;
+  const uint64_t heartbeat_nanos_;
 
   // Poller's thread.
   Poller::WatchId watch_ = 0;
@@ -175,6 +205,11 @@ class PeerConnection : public Poller::Watcher,
   PeerIdentity theirs_;
   uint64_t their_epoch_ = 0;
   uint32_t their_level_ = 0;
+  uint64_t their_process_ = 0;
+  std::shared_ptr<PeerLink> claimed_;  // by the hello; becomes link_
+  // The first batch and its epoch, while its process is being verified.
+  std::optional<std::pair<std::string, uint64_t>> held_;
+  uint64_t backlog_at_ = 0;  // when the next heartbeat is overdue
   uint64_t heard_at_ = 0;
   AnswerWatch answers_;
   ::raft::v1::PeerBatch read_batch_;

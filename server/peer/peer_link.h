@@ -64,6 +64,8 @@ class PeerLink {
   // False when another one has taken its place.
   bool Detach(const PeerConnection* connection);
 
+  uint64_t process = 0;  // of the last connection that was admitted
+
   std::atomic<uint64_t> queue_bytes{0};
   std::atomic<uint64_t> sent_messages{0};
   std::atomic<uint64_t> sent_bytes{0};

@@ -14,6 +14,7 @@
 #include "server/log/logging.h"
 #include "server/os/local_address.h"
 #include "server/peer/connect_timeouts.h"
+#include "server/peer/member_check.h"
 #include "server/peer/tcp_options.h"
 
 namespace kv739::server {
@@ -461,7 +462,10 @@ void TcpTransport::EndTurn() {
     handler_.load()->OnPeerMessages(from, std::move(messages));
   }
   arrived_.clear();
-  for (raft::NodeId peer : gone_) handler_.load()->OnPeerGone(peer);
+  for (raft::NodeId peer : gone_) {
+    // The end of a replaced connection may be seen before its successor.
+    if (!Connected(peer)) handler_.load()->OnPeerGone(peer);
+  }
   gone_.clear();
 }
 
@@ -581,6 +585,11 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
   const std::string sender = absl::StrCat(
       ServerNameAndId(identity.from),
       link == nullptr ? absl::StrCat(" on host ", remote_host) : "");
+  if (identity.cluster_id != options_.cluster_id) {
+    options_.strangers->Note(
+        std::string(remote_host),
+        "belongs to another cluster, " + FormatId(identity.cluster_id));
+  }
   absl::Status status = CheckAim(identity, sender, link.get());
   if (!status.ok()) return status;
   if (expected && identity.from != expected) {
@@ -603,8 +612,82 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
                      ServerNameAndId(options_.self), " opens it"));
   }
   status = CheckIncarnation(identity, link.get());
-  if (!status.ok()) return status;
-  return link;
+  if (status.ok()) return link;
+  options_.strangers->Note(std::string(remote_host),
+                           absl::StrCat("claims to be ", link->address(),
+                                        ", but has another data directory"));
+  return status;
+}
+
+void TcpTransport::FindTarget(const PeerLink& link, bool with_tls,
+                              absl::AnyInvocable<void(ProbeTarget)> done) {
+  ProbeTarget target{.tls = with_tls ? options_.access->tls() : nullptr,
+                     .cluster_id = options_.cluster_id,
+                     .node = link.id()};
+  resolver_.Resolve(
+      link.address(),
+      [poller = poller_, target = std::move(target), done = std::move(done)](
+          absl::StatusOr<AddressResolver::Addresses> found) mutable {
+        if (found.ok()) target.addresses = *std::move(found);
+        poller->Post(
+            [target = std::move(target), done = std::move(done)]() mutable {
+              done(std::move(target));
+            });
+      });
+}
+
+void TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
+  const std::shared_ptr<PeerLink> link = connection->claimed();
+  const std::string host = RemoteHostOf(connection->fd());
+  const auto decide = [this, connection, link,
+                       host](const absl::Status& found) {
+    if (connection->ended()) return;
+    if (Find(link->id()) != link) {
+      return connection->End(
+          absl::CancelledError("connection no longer needed"));
+    }
+    if (found.ok()) return connection->Resume();
+    options_.strangers->Note(
+        host, absl::StrCat("claims to be ", link->address(),
+                           ", but is not found at that address (",
+                           found.message(), ")"));
+    // It would call again at once. A member that has moved does so later.
+    poller_->After(kLookInterval,
+                   [connection, found] { connection->End(found); });
+  };
+  if (!NeedsProbe({connection->process()}, link->process)) {
+    poller_->Post([decide] { decide(absl::OkStatus()); });
+    return;
+  }
+  FindTarget(*link, connection->has_tls(), [=, this](ProbeTarget target) {
+    target.process = connection->process();
+    const bool on_members_host = std::ranges::any_of(
+        target.addresses, [&](const SocketAddress& address) {
+          return NumericHost(address.storage) == host;
+        });
+    const auto admit = [=, this](const absl::Status& found) {
+      if (found.ok()) options_.strangers->Forget(host);
+      decide(found);
+    };
+    if (!NeedsProbe({target.process, on_members_host}, link->process))
+      return admit(absl::OkStatus());
+    ProbeHello(poller_, std::move(target), admit);
+  });
+}
+
+void TcpTransport::Probe(raft::NodeId peer, ProbeDone done) {
+  poller_->Post([this, peer, done = std::move(done)]() mutable {
+    const std::shared_ptr<PeerLink> link = Find(peer);
+    const auto connection = link == nullptr ? nullptr : link->Connection();
+    if (connection == nullptr)
+      return done(absl::UnavailableError("not connected"));
+    FindTarget(*link, connection->has_tls(),
+               [this, process = link->process,
+                done = std::move(done)](ProbeTarget target) mutable {
+                 target.process = process;
+                 ProbeHello(poller_, std::move(target), std::move(done));
+               });
+  });
 }
 
 absl::Status TcpTransport::CheckCaller(const PeerIdentity& identity) {

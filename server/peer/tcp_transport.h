@@ -11,7 +11,8 @@
 // A connection whose hello does not name this cluster, this node and a known
 // peer with the incarnation it is known by is refused: counted per
 // reason, logged at most every kRefusalLogInterval per reason. A newer
-// connection from a peer takes the place of the older one. What ended is opened
+// connection from a peer takes the place of the older one, if it comes from the
+// member itself (server/peer/member_check.h). What ended is opened
 // again after kFirstRetry to kLastRetry, for as long as the peer is known. A
 // node that is not known yet is refused like any stranger, and tries again.
 //
@@ -37,8 +38,10 @@
 #include "absl/time/time.h"
 #include "kv/net/address_resolver.h"
 #include "server/auth/access.h"
+#include "server/peer/hello_probe.h"
 #include "server/peer/peer_connection.h"
 #include "server/peer/poller.h"
+#include "server/peer/strangers.h"
 #include "server/peer/transport.h"
 
 namespace kv739::server {
@@ -76,6 +79,9 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
     std::function<absl::Status(raft::NodeId, uint64_t)> check_peer;
     uint64_t max_queue_bytes = 64 << 20;  // per peer
     std::shared_ptr<const Access> access = std::make_shared<Access>();
+    uint64_t process = 0;  // a random number
+    absl::Duration heartbeat_interval = absl::Milliseconds(100);
+    std::shared_ptr<Strangers> strangers = std::make_shared<Strangers>();
   };
   struct Peer {
     raft::NodeId id;
@@ -117,6 +123,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::string RemoteHost(raft::NodeId peer) const override;
   void SetNeighbors(std::optional<std::vector<raft::NodeId>> peers) override;
   void SetMapEpoch(uint64_t epoch) override;
+  void Probe(raft::NodeId peer, ProbeDone done) override;
   // Of the neighbors and the other connected peers, by id.
   std::vector<PeerState> States() const;
   std::array<uint64_t, kRefusalReasons> refusals() const;
@@ -136,6 +143,14 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   absl::StatusOr<std::shared_ptr<PeerLink>> Admit(
       const PeerIdentity& identity, raft::NodeId expected,
       absl::string_view remote_host) override;
+  uint64_t process() const override { return options_.process; }
+  absl::Duration heartbeat_interval() const override {
+    return options_.heartbeat_interval;
+  }
+  void Verify(std::shared_ptr<PeerConnection> connection) override;
+  void OnBacklog(raft::NodeId from) override {
+    handler_.load()->OnPeerBacklog(from);
+  }
   void AddMessages(raft::NodeId from,
                    std::vector<GroupMessage> messages) override;
   void OnNodeMessage(raft::NodeId from, NodeMessage message) override;
@@ -154,6 +169,9 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   };
 
   std::shared_ptr<PeerLink> Find(raft::NodeId id) const;
+  // Calls back in the poller's thread, with what a probe of the peer needs.
+  void FindTarget(const PeerLink& link, bool with_tls,
+                  absl::AnyInvocable<void(ProbeTarget)> done);
   // What SetPeers() left.
   void ApplyPeers();
   void Know(const Peer& peer);  // mutex_ is held

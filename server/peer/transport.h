@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
 #include "raft/message.h"
 #include "raft/types.h"
 
@@ -39,6 +41,9 @@ struct NodeMessage {
     kBacklog = 14,       // no payload: kv::Engine::backlog(); level 10
     kDiskCritical = 15,  // no payload: DiskMonitor::critical(); level 10
     kRoster = 16,        // server/membership/neighbors.h; level 10
+    // No payload; see server/membership/server_health.h.
+    kUnreachable = 17,  // the sender cannot connect to the receiver
+    kObstacle = 18,     // the sender should not be made a leader
   };
   Kind kind = Kind::kMap;
   std::string payload;
@@ -69,6 +74,11 @@ class Transport {
       std::optional<std::vector<raft::NodeId>> /*peers*/) {}
   // What batches say of our map from now on.
   virtual void SetMapEpoch(uint64_t epoch) = 0;
+  // Opens a connection to a connected peer as a client would, and checks that
+  // the same process answers. `done` is called later, on any thread, unless the
+  // transport stops first. Any thread.
+  using ProbeDone = absl::AnyInvocable<void(absl::Status)>;
+  virtual void Probe(raft::NodeId /*peer*/, ProbeDone /*done*/) {}
 };
 
 class PeerHandler {
@@ -85,6 +95,9 @@ class PeerHandler {
   virtual void OnPeerLevel(raft::NodeId /*peer*/, uint32_t /*level*/) {}
   // The stream ended and no newer one has taken its place.
   virtual void OnPeerGone(raft::NodeId peer) = 0;
+  // For one heartbeat interval, the stream has carried a backlog instead of the
+  // heartbeats that wait behind it, in either direction.
+  virtual void OnPeerBacklog(raft::NodeId /*peer*/) {}
 };
 
 }  // namespace kv739::server

@@ -243,10 +243,24 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
   const raft::CoreStatus status = core_->Status();
   const raft::PeerProgress* best = nullptr;
   for (const raft::PeerProgress& peer : status.peers) {
-    if (peer.learner || !peer.recently_active || !suits(peer.id)) continue;
+    if (peer.learner || peer.behind || !suits(peer.id)) continue;
     if (best == nullptr || peer.match > best->match) best = &peer;
   }
   if (best != nullptr) core_->TransferLeadership(best->id).IgnoreError();
+}
+
+void Replica::GiveWay(ServerHealth* health,
+                      absl::FunctionRef<bool(raft::NodeId)> suits) {
+  raft::CoreStatus status = core_->Status();
+  if (!health->IsObstacle(status.configuration.voters)) return;
+  std::erase_if(status.peers,
+                [&](const auto& peer) { return !suits(peer.id); });
+  const raft::NodeId target = giving_way_.Next(status, context_.ticks);
+  if (!target || !core_->TransferLeadership(target).ok()) return;
+  LogWarn(EventType::kLeader, group_, ": transferring leadership to ", target,
+          health->Stats().slow_disk
+              ? ", because this server's disk is slow"
+              : ", because other servers cannot connect to this one");
 }
 
 void Replica::Tick(uint64_t now_nanos, uint64_t now, const NodePulse& nodes) {
@@ -441,6 +455,7 @@ void Replica::OnSoftState(const raft::SoftState& soft, Turn& turn) {
   const bool leads = soft.role == raft::Role::kLeader;
   if (leads && !led) {
     ++elections_won_;
+    giving_way_.End();
     writes_.OnElected();
   }
   if (led && (!leads || soft.term != soft_.term)) {
@@ -494,6 +509,7 @@ ReplicaStats Replica::Stats() const {
   }
   for (const auto& task : tasks_) task->AddStats(&stats);
   stats.resting = Rests();
+  stats.catching_up = had_data_ && !stats.core.has_counted;
   return stats;
 }
 

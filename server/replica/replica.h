@@ -29,6 +29,7 @@
 #include "server/replica/read_queue.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_task.h"
+#include "server/replica/retreat.h"
 #include "server/replica/stats.h"
 #include "server/replica/turn.h"
 #include "server/replica/write_queue.h"
@@ -63,6 +64,9 @@ class Replica {
   void Blocked(Operation request);
   void Step(raft::NodeId from, raft::Message message);
   void PeerGone(raft::NodeId peer) { core_->PeerGone(peer); }
+  void PeerDelayed(raft::NodeId peer) {
+    core_->PeerDelayed(peer, options_.raft.heartbeat_ticks);
+  }
   // At every tick, or for one that rests now and then; `now` counts all ticks.
   void Tick(uint64_t now_nanos, uint64_t now, const NodePulse& nodes);
   void Persisted(const raft::PersistedPosition& position);
@@ -73,10 +77,15 @@ class Replica {
   // Of a leader: the next step towards the members that the map wants.
   void Keep(const kv::ClusterMap& map, absl::Span<const SpareNode> spares,
             uint64_t now_ticks, DirectoryClient* directory);
-  // Hands leadership to the most advanced voter that is heard of and `suits`,
+  // Hands leadership to the most advanced voter that is not behind and `suits`,
   // if there is one. Nobody is told how it ends.
   void HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits);
   LeaderBalance::Group BalanceView() const;
+  bool TakeSlowDisk() { return core_->TakeSlowDisk(); }
+  // Of a leader, once a second while its server has trouble: hands over if it
+  // is the obstacle, and stays if no voter `suits`.
+  void GiveWay(ServerHealth* health,
+               absl::FunctionRef<bool(raft::NodeId)> suits);
 
   ReplicaTask& task(const TaskType* type);
   void WakeTasks();
@@ -184,6 +193,8 @@ class Replica {
   RoleLog role_log_{group_};
   GroupKeeper keeper_;
   ClusterPlanner planner_;  // of group 0
+  Retreat giving_way_;
+  const bool had_data_ = !vacant();  // when it was made
   bool touched_ = false;
   bool active_ = false;
   bool waits_ = false;  // the loop has it among those in which something waits

@@ -143,7 +143,7 @@ LeaderBalance::Group Replica::BalanceView() const {
       (members == KeeperState::kSettled || members == KeeperState::kNoSpare);
   if (!calm) return view;
   for (const raft::PeerProgress& peer : core.peers) {
-    if (!peer.learner && peer.recently_active && !peer.needs_snapshot &&
+    if (!peer.learner && !peer.behind &&
         peer.match + kAbleLag >= core.last_index) {
       view.able.push_back(peer.id);
     }

@@ -10,8 +10,8 @@ raft::NodeId Retreat::Next(const raft::CoreStatus& status, uint64_t now) {
   if (status.transferring || now < not_before_) return raft::NodeId();
   const raft::PeerProgress* best = nullptr;
   for (const raft::PeerProgress& peer : status.peers) {
-    if (peer.learner || !peer.recently_active || peer.needs_snapshot ||
-        !peer.match || absl::c_linear_search(asked_, peer.id)) {
+    if (peer.learner || peer.behind || !peer.match ||
+        absl::c_linear_search(asked_, peer.id)) {
       continue;
     }
     if (best == nullptr || peer.match > best->match) best = &peer;

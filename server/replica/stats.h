@@ -17,6 +17,7 @@
 #include "server/base/operation.h"
 #include "server/membership/cluster_planner.h"
 #include "server/membership/group_keeper.h"
+#include "server/membership/server_health.h"
 #include "server/replica/load_sample.h"
 #include "server/replica/move/move_options.h"
 
@@ -158,6 +159,8 @@ struct ReplicaStats {
   std::vector<NamespaceStats> namespaces;  // of the leader of group 0
   std::optional<SizeStats> size;           // none until it has been measured
   bool resting = false;  // quiet, and without duties: no work per tick
+  // It had data at the start, and no leader has counted on it since.
+  bool catching_up = false;
 };
 
 // What the owner of a loop counts.
@@ -190,6 +193,8 @@ struct HostStats : LoopStats {
   uint64_t store_flushes = 0;  // to shorten logs
   uint64_t map_epoch = 0;
   bool stopping = false;
+  raft::NodeId self;
+  HealthStats health;
 };
 
 }  // namespace kv739::server

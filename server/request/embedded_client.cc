@@ -77,6 +77,10 @@ class EmbeddedClientImpl : public EmbeddedClient {
   std::shared_ptr<kv::PagePool> watch_pages() const override {
     return watch_pages_;
   }
+  bool IsConnected(const std::string& address) override {
+    const std::lock_guard lock(mutex_);
+    return client_ != nullptr && client_->IsConnected(address);
+  }
   void OnNewMap() override;
   void Tick(absl::Time now) override;
   void Stop() override;

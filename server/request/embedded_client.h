@@ -56,6 +56,8 @@ class EmbeddedClient : public CallForwarder {
   static std::unique_ptr<EmbeddedClient> Make(const MapHolder* maps,
                                               Options options);
 
+  // Whether calls for the server of that address have a connection.
+  virtual bool IsConnected(const std::string& address) = 0;
   // `maps` has a newer one. Never waits.
   virtual void OnNewMap() = 0;
   // To be called every few seconds, with the monotonic time. In a large

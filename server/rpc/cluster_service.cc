@@ -5,11 +5,13 @@
 #include <memory>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "kv/request/backup_status.h"
 #include "kv739/version.h"
 #include "server/admission/closed_keys.h"
 #include "server/auth/prefix_visibility.h"
 #include "server/log/log_memory.h"
+#include "server/log/logging.h"
 #include "server/log/slow_log.h"
 #include "server/rpc/grpc_status.h"
 #include "server/rpc/history.h"
@@ -229,6 +231,7 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
     p->set_learner(peer.learner);
     p->set_silent_ms(peer.silent_ticks * tick_ms);
     p->set_needs_snapshot(peer.needs_snapshot);
+    p->set_behind(peer.behind);
   }
   if (stats.keeper.state != KeeperState::kSettled) {
     out->set_membership(stats.keeper.Describe());
@@ -363,6 +366,10 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
   if (node_.resources) {
     EncodeResources(node_.resources(), call->response().mutable_resources());
   }
+  if (node_.strangers != nullptr) {
+    for (const auto& [host, sentence] : node_.strangers->Recent())
+      call->response().add_warnings(sentence);
+  }
   if (node_.slow_log != nullptr && call->request().slow_requests()) {
     for (const SlowRequest& slow : node_.slow_log->Recent()) {
       EncodeSlowRequest(slow, may.ok(), call->response().add_slow_requests());
@@ -399,6 +406,12 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
         out.set_feature_level(kv::kFeatureLevel);
         for (const std::string& problem : problems) out.add_problems(problem);
         for (const std::string& notice : notices) out.add_notices(notice);
+        for (const auto& [peer, why] : stats.health.unreachable) {
+          out.add_warnings(absl::StrCat(
+              ServerName(peer), " is unreachable from ", address, ": ", why));
+        }
+        if (stats.health.slow_disk)
+          out.add_warnings(address + " has a slow disk, which delays writes");
         if (load) EncodeLatencies(stats, out.mutable_latencies());
         for (LogLine& line : RecentLog().Newest(log_lines)) {
           v1::LogLine* const to = out.add_log();

@@ -10,6 +10,7 @@
 
 #include "kv739/v1/cluster.grpc.pb.h"
 #include "server/metrics/resources.h"
+#include "server/peer/strangers.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
 
@@ -42,6 +43,7 @@ class ClusterService {
     std::function<Resources()> resources = {};  // may be left out
     std::shared_ptr<const SlowLog> slow_log = {};
     std::shared_ptr<const History> history = {};
+    std::shared_ptr<Strangers> strangers = {};
   };
 
   ClusterService(RpcLoop* loop, Node node);

@@ -209,6 +209,7 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
       member.lag = last - std::min(last, member.match);
     }
     member.needs_snapshot = peer->second->needs_snapshot();
+    member.lags = peer->second->behind();
     if (peer->second->learner()) {
       member.learner = true;
       if (member.state == "follower") member.state = "learner";
@@ -322,7 +323,7 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
     AddLeadersKnowledge(index, group, *leader, leader_node, &view, problems);
     FindWhoIsBehind(earlier == nullptr ? nullptr : earlier->FindGroup(view.id),
                     &view);
-    if (earlier != nullptr) AddStandstills(view, problems);
+    AddWhoIsBehind(view, /*looked_again=*/earlier != nullptr, problems);
     view.can_lose = CanLose(view, /*looked_again=*/earlier != nullptr);
   } else {
     problems->push_back(absl::StrCat("group ", view.id, " has no leader (",
@@ -458,6 +459,17 @@ void AddServerProblems(ClusterView* view) {
   }
 }
 
+// Several servers may report the same stranger.
+void AddWarnings(const ClusterAnswers& answers, ClusterView* view) {
+  std::set<std::string> warnings;
+  for (const ServerAnswer& server : answers.servers) {
+    if (!server.status.ok()) continue;
+    warnings.insert(server.response.warnings().begin(),
+                    server.response.warnings().end());
+  }
+  view->problems.insert(view->problems.end(), warnings.begin(), warnings.end());
+}
+
 // Requests can fail although every group has a leader.
 void AddKeyProblems(const ClusterAnswers& answers, ClusterView* view) {
   view->stuck_transactions = FindStuckTransactions(answers, *view);
@@ -552,6 +564,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.feature_level = answers.map->feature_level();
     view.generation = answers.map->generation();
     AddServerProblems(&view);
+    AddWarnings(answers, &view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {

@@ -84,11 +84,11 @@ struct MemberView {
   bool heard = false;  // lately
   bool learner = false;
   bool needs_snapshot = false;
+  bool lags = false;       // the group cannot count on it
   uint64_t silent_ms = 0;  // since the leader heard from it; 0 when it does
   std::optional<TransferView> receiving;
   std::string fault;  // why this replica does not serve
-  // Not empty: it lacks entries that the group has committed, or has not
-  // applied them; with an earlier look, and has not moved since.
+  // Not empty: why it lags, or seems to stand still.
   std::string behind;
 };
 

@@ -54,7 +54,7 @@ int Margin(const GroupView& group, const std::vector<uint64_t>& voters,
         const MemberView* member = FindMember(group, voter);
         return member != nullptr && member->sound && member->heard &&
                member->state != "missing" && member->fault.empty() &&
-               (!looked_again || member->behind.empty());
+               !member->lags && (!looked_again || member->behind.empty());
       });
   const auto majority = static_cast<int>(voters.size() / 2 + 1);
   return std::max(0, static_cast<int>(living) - majority);
@@ -70,6 +70,14 @@ void FindWhoIsBehind(const GroupView* earlier, GroupView* group) {
         !absl::c_linear_search(group->voters, member.node)) {
       continue;
     }
+    if (member.lags) {
+      member.behind = IsHelped(*group, member) ? "it is receiving a snapshot"
+                      : member.needs_snapshot
+                          ? "it needs a snapshot"
+                          : absl::StrCat("its Raft log ends at entry ",
+                                         member.match, " of ", group->commit);
+      continue;
+    }
     const MemberView* before =
         earlier == nullptr ? &member : FindMember(*earlier, member.node);
     if (before == nullptr || !before->reachable) continue;
@@ -78,12 +86,14 @@ void FindWhoIsBehind(const GroupView* earlier, GroupView* group) {
   }
 }
 
-void AddStandstills(const GroupView& group,
+void AddWhoIsBehind(const GroupView& group, bool looked_again,
                     std::vector<std::string>* problems) {
   for (const MemberView& member : group.members) {
-    if (member.behind.empty() || IsHelped(group, member)) continue;
-    problems->push_back(absl::StrCat(member.server, " is stalled in group ",
-                                     group.id, ": ", member.behind));
+    const bool stalled = looked_again && !IsHelped(group, member);
+    if (member.behind.empty() || (!member.lags && !stalled)) continue;
+    problems->push_back(
+        absl::StrCat(member.server, member.lags ? " is behind" : " is stalled",
+                     " in group ", group.id, ": ", member.behind));
   }
 }
 

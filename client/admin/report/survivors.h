@@ -1,6 +1,7 @@
-// Which members a group could go on with when others fail. A member that lags
-// under load looks like one that stands still for ever, until there is another
-// look to compare with. Pure.
+// Which members a group could go on with when others fail. The leader says
+// which ones lag. A member that stands still is found by comparing two looks,
+// because leaders do not know what it has applied, and those of 0.4.0 report no
+// lag. Pure.
 #ifndef KV739_CLIENT_ADMIN_REPORT_SURVIVORS_H_
 #define KV739_CLIENT_ADMIN_REPORT_SURVIVORS_H_
 
@@ -15,11 +16,12 @@ namespace kv739::admin {
 // or nullptr.
 void FindWhoIsBehind(const GroupView* earlier, GroupView* group);
 
-// A sentence for each voter that stands still and gets no help.
-void AddStandstills(const GroupView& group, std::vector<std::string>* problems);
+// A sentence for each voter that lags, or that stands still and gets no help.
+void AddWhoIsBehind(const GroupView& group, bool looked_again,
+                    std::vector<std::string>* problems);
 
-// How many voters may still fail. Without another look, one that is behind
-// counts as alive.
+// How many voters may still fail. Without another look, one that only seems to
+// stand still counts as alive.
 int CanLose(const GroupView& group, bool looked_again);
 
 // A sentence for each group that would stop with the next failure.

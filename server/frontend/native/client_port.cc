@@ -99,6 +99,8 @@ std::string ClientPort::Hello(const v1::ClientHello& client) const {
   hello.set_node(options_.node.value());
   hello.set_address(options_.address);
   hello.set_feature_level(kv::kFeatureLevel);
+  hello.set_process(options_.process);
+  hello.set_generation(options_.generation);
   if (handler_ == nullptr) return hello.SerializeAsString();
   const std::shared_ptr<const kv::ClusterMap> map = handler_->map();
   hello.set_generation(map->generation);

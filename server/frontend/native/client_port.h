@@ -25,6 +25,8 @@ class ClientPort final : public ClientConnection::Owner {
     uint64_t cluster_id = 0;
     raft::NodeId node;
     std::string address;  // host:port by which clients know the server
+    uint64_t process = 0;
+    uint64_t generation = 0;  // until Start()
   };
 
   ClientPort(std::shared_ptr<RpcShared> shared, Clock* clock,
