@@ -1,6 +1,7 @@
 // The rows of CSV, as records.
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,6 +21,25 @@ namespace {
 bool IsBlankField(const CsvField& field) {
   return field.quoted ? field.text.empty()
                       : absl::StripAsciiWhitespace(field.text).empty();
+}
+
+// How far the parser looks for a backslash that shows whether a file is
+// escaped.
+constexpr size_t kBackslashSearchBytes = size_t{32} << 20;
+
+// Whether each backslash can begin an escape of `jq @tsv` or `kv739 scan`, also
+// one that is cut off by the end of `text`.
+bool MayBeEscaped(absl::string_view text) {
+  for (size_t at = text.find('\\'); at < text.size();
+       at = text.find('\\', at + 2)) {
+    const absl::string_view next = text.substr(at + 1, 3);
+    if (next.empty() || absl::StrContains("\\tnr0", next[0])) continue;
+    if (next[0] != 'x' ||
+        !std::ranges::all_of(next.substr(1), absl::ascii_isxdigit)) {
+      return false;
+    }
+  }
+  return true;
 }
 
 class CsvParser final : public Parser {
@@ -63,7 +83,7 @@ class CsvParser final : public Parser {
            (layout_.header.empty() || !layout_.header.front().quoted);
   }
   // Both return why the row is bad, or "".
-  std::string RowProblem() const;
+  std::string RowProblem();
   std::string TakeField(size_t i, Record* record);
 
   LineReader& lines_;
@@ -71,6 +91,7 @@ class CsvParser final : public Parser {
   std::vector<std::string>& notes_;
   bool first_row_ = true;
   bool noted_quotes_ = false;
+  std::optional<bool> may_be_escaped_;  // decided at the first backslash
   CsvRow row_;
   std::string text_;
 };
@@ -107,7 +128,7 @@ absl::Status CsvParser::ReadRow() {
   return ErrorAt(first, "a quote is never closed; is the file truncated?");
 }
 
-std::string CsvParser::RowProblem() const {
+std::string CsvParser::RowProblem() {
   if (const absl::string_view problem = TextProblem(text_); !problem.empty()) {
     return std::string(problem);
   }
@@ -130,11 +151,14 @@ std::string CsvParser::RowProblem() const {
       layout_.columns.back().kind == CsvColumn::kValue) {
     return "the input ends before the value; is the file truncated?";
   }
-  if (layout_.reject_backslashes && absl::StrContains(text_, '\\')) {
-    return "a backslash may be an escape of `kv739 scan` or `jq @tsv`; use "
-           "JSON lines instead, or --delimiter tab to import it as it is";
+  if (!layout_.reject_backslashes || !absl::StrContains(text_, '\\')) return "";
+  if (!may_be_escaped_) {
+    may_be_escaped_ = MayBeEscaped(text_ + "\n") &&
+                      MayBeEscaped(lines_.Peek(kBackslashSearchBytes));
   }
-  return "";
+  if (!*may_be_escaped_) return "";
+  return "a backslash may be an escape of `kv739 scan` or `jq @tsv`; use "
+         "JSON lines instead, or --delimiter tab to import it as it is";
 }
 
 std::string CsvParser::TakeField(size_t i, Record* record) {

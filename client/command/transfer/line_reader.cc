@@ -31,9 +31,15 @@ constexpr Signature kSignatures[] = {
     {"\xd0\xcf\x11\xe0", kSpreadsheet}, {{"\xff\xfe\0\0", 4}, kUtf32},
     {{"\0\0\xfe\xff", 4}, kUtf32}};
 
+// A chunk at a time, because a long text may have only carriage returns.
 size_t FindLineEnd(absl::string_view text, size_t from) {
-  const size_t feed = text.find('\n', from);
-  return std::min(feed, text.substr(0, feed).find('\r', from));
+  for (; from < text.size(); from += kChunkBytes) {
+    const absl::string_view chunk = text.substr(from, kChunkBytes);
+    const size_t feed = chunk.find('\n');
+    const size_t end = std::min(feed, chunk.substr(0, feed).find('\r'));
+    if (end != absl::string_view::npos) return from + end;
+  }
+  return absl::string_view::npos;
 }
 
 }  // namespace
@@ -49,8 +55,10 @@ bool LineReader::Next() {
   return true;
 }
 
-absl::string_view LineReader::Peek() {
-  while (consumed_ == buffer_.size() && !exhausted_ && status_.ok()) Fill();
+absl::string_view LineReader::Peek(size_t at_least) {
+  while (buffer_.size() - consumed_ < at_least && !exhausted_ && status_.ok()) {
+    Fill();
+  }
   return status_.ok() ? absl::string_view(buffer_).substr(consumed_) : "";
 }
 

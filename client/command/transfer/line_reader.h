@@ -31,9 +31,9 @@ class LineReader {
   // The next call of Next() stays on this line.
   void Unread() { unread_ = true; }
 
-  // For a format without lines: some of the bytes that come next, valid until
-  // the next call. Empty at the end of the input, or after an error.
-  absl::string_view Peek();
+  // The bytes that come next, and `at_least` that many unless the input ends.
+  // Empty after an error. Any call ends their validity, and that of text().
+  absl::string_view Peek(size_t at_least = 1);
   void Skip(size_t bytes) { consumed_ += bytes; }  // of those
 
   // Of the current line; valid until Next().
