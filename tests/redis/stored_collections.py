@@ -149,23 +149,21 @@ class StoredCollections(unittest.TestCase):
         self.cluster.kv739(*restore, "y/", "--as", "yy/")
         self.assertEqual(self.client.call("LLEN", "yy/" + rest), 1)
 
-    def test_a_collection_in_redis_with_a_bad_element_replaces_nothing(self) -> None:
-        with resp.Connection(self.redis) as source:
-            source.pipeline(("RPUSH", "big", *range(3000), b"x" * 1_024_001), ("SET", "big2", 1))
+    def test_a_collection_in_redis_that_cannot_be_stored_is_left_out(self) -> None:
+        source = self.enterContext(resp.Connection(self.redis))
+        self.addCleanup(source.call, "DEL", "big", "big2", "big3")
+        source.pipeline(("RPUSH", "big", *range(3000), b"x" * 1_024_001), ("SET", "big2", 1),
+                        ("XGROUP", "CREATE", "big3", "workers", "$", "MKSTREAM"))
         self.client.call("RPUSH", "big", "old")
         self.addCleanup(self.client.call, "DEL", "big", "big2")
-        command = ["--json", "import", f"redis://127.0.0.1:{self.redis}", "--prefix", "big"]
-        try:
-            for flags in [], ["--dry-run"]:
-                self.assertEqual(self.cluster.kv739(*command, *flags, may_fail=True).returncode, 2)
-            result = self.cluster.kv739(*command, "--skip-bad", "big.bad")
-        finally:
-            with resp.Connection(self.redis) as source:
-                source.call("DEL", "big", "big2")
-        counts = json.loads(result.stdout)
-        self.assertEqual([counts[name] for name in ("valid", "bad", "written")], [1, 1, 1])
-        self.assertNotIn("the collection", result.stderr)
+        command = ["import", f"redis://127.0.0.1:{self.redis}", "--prefix", "big"]
+        counts = json.loads(self.cluster.kv739("--json", *command).stdout)
+        self.assertEqual([counts[name] for name in ("valid", "bad", "written", "other_types")],
+                         [1, 0, 1, {"list": 1, "stream": 1}])
         self.assertEqual(self.client.call("LRANGE", "big", 0, 1), [b"old"])
+        notes = self.cluster.kv739(*command, "--dry-run").stderr
+        self.assertIn("'big3': the stream has consumer groups", notes)
+        self.assertNotIn("the collection", notes)
 
     def test_import_rejects_elements_that_it_would_not_store(self) -> None:
         def stream(*ids, **fields):

@@ -136,6 +136,9 @@ class Importer {
   absl::Status OpenFile();
   absl::Status OpenCluster();
   absl::Status CheckAndWrite();
+  // Why the cluster lacks the level, such as "feature level 5: upgrade A", or
+  // "".
+  std::string MissingLevel(uint32_t level) const;
   absl::Status CheckLevel();
   // Reads the input up to its end or to the first failure. Without a writer
   // it only checks.
@@ -154,6 +157,10 @@ class Importer {
   // The records of a collection must follow each other, and be complete.
   std::string SequenceProblem(const transfer::Record& record);
   absl::Status SkipBad(const transfer::Record& record, absl::string_view text);
+  // A list, set, sorted set or stream of a Redis.
+  bool MayLeaveOut(const transfer::Record& record) const {
+    return redis_ && record.type > kv::ValueType::kLargeHash;
+  }
   // A Redis may change between the passes, so the last one counts. Of a file,
   // the first one does.
   bool PassCounts() const { return redis_ ? checked_ || !writer_ : !checked_; }
@@ -314,28 +321,33 @@ absl::Status Importer::Open() {
                               : FileError("create", arguments_.skip_bad);
 }
 
-// Fails only if a server is known to be too old. Otherwise the cluster is about
-// to reach the level, or the writes report what is wrong.
-absl::Status Importer::CheckLevel() {
-  const uint32_t level =
-      read_.extended ? kv::kCollectionLevel : read_.options.level();
-  if (level <= checked_level_) return absl::OkStatus();
-  checked_level_ = level;
+// Only if a server is known to be too old. Otherwise the cluster is about to
+// reach the level, or the writes report what is wrong.
+std::string Importer::MissingLevel(uint32_t level) const {
+  if (cluster_.map && cluster_.map->feature_level() >= level) return "";
   std::vector<std::string> old;
   for (const ServerAnswer& server : cluster_.servers) {
     if (server.status.ok() && server.response.feature_level() < level) {
       old.push_back(server.address);
     }
   }
-  if (old.empty() || (cluster_.map && cluster_.map->feature_level() >= level)) {
-    return absl::OkStatus();
-  }
+  if (old.empty()) return "";
+  return absl::StrCat("feature level ", level, ": upgrade ",
+                      absl::StrJoin(old, ", "));
+}
+
+absl::Status Importer::CheckLevel() {
+  const uint32_t level =
+      read_.extended ? kv::kCollectionLevel : read_.options.level();
+  if (level <= checked_level_) return absl::OkStatus();
+  checked_level_ = level;
+  const std::string missing = MissingLevel(level);
+  if (missing.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(
       absl::StrCat("the input has keys with ",
                    read_.extended ? "collections or long names"
                                   : read_.options.newest().phrase,
-                   ", which need feature level ", level, ": upgrade ",
-                   absl::StrJoin(old, ", ")));
+                   ", which need ", missing));
 }
 
 absl::Status Importer::CheckAndWrite() {
@@ -443,6 +455,15 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
   if (!record->bad()) record->problem = TargetProblem(*record);
   if (redis_ && ContinuesBadCollection(record)) return false;
   if (!record->bad()) record->problem = SequenceProblem(*record);
+  // Only a string or a hash stops an import from Redis, as in 0.3.0, unless a
+  // part of the key has already been written.
+  if (record->bad() && MayLeaveOut(*record) &&
+      (record->offset == 0 || !checked_)) {
+    record->omission = transfer::Omission::kOtherType;
+    record->other_type = kv::NameOf(record->type);
+    read_.omitted.Add(*record);
+    return false;
+  }
   if (record->bad()) {
     if (absl::Status s = SkipBad(*record, text); !s.ok()) return s;
     return false;
@@ -456,6 +477,10 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
 }
 
 std::string Importer::TargetProblem(const transfer::Record& record) {
+  if (MayLeaveOut(record)) {
+    const std::string missing = MissingLevel(kv::kCollectionLevel);
+    if (!missing.empty()) return "this type needs " + missing;
+  }
   const size_t limit = record.long_key || kv::IsCollection(record.type)
                            ? kv739::redis::MaxStoredBytes(prefix_ + record.key)
                            : kv::kMaxKeyBytes;

@@ -40,7 +40,9 @@ void Omissions::Add(const Record& record) {
           Escape(record.other_type.substr(0, kMaxTypeBytes));
       const bool fits =
           other_types.size() < kMaxTypes || other_types.contains(type);
-      CountKey(record.key, &other_types[fits ? type : "other"]);
+      Keys& keys = other_types[fits ? type : "other"];
+      if (keys.count == 0) keys.first_problem = record.problem;
+      CountKey(record.key, &keys);
       break;
     }
   }
@@ -59,8 +61,11 @@ std::vector<std::string> Omissions::Describe() const {
                             "use --lease-ttl TIME to import such keys"));
   }
   for (const auto& [type, keys] : other_types) {
-    lines.push_back(
-        LeftOut(keys, "of type " + type, "kv739 does not have this type"));
+    lines.push_back(LeftOut(
+        keys, "of type " + type,
+        keys.first_problem.empty()
+            ? "kv739 does not have this type"
+            : absl::StrCat(keys.examples.front(), ": ", keys.first_problem)));
   }
   if (vanished > 0) {
     lines.push_back(absl::StrCat("left out ", Count(vanished, "key"),

@@ -15,6 +15,7 @@ struct Omissions {
   struct Keys {
     uint64_t count = 0;
     std::vector<std::string> examples;  // excerpts of the first few
+    std::string first_problem;          // if kv739 has their type
 
     bool operator==(const Keys&) const = default;
   };
