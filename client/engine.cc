@@ -9,6 +9,7 @@
 #include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
 #include "kv/request/feed.h"
+#include "kv/request/unknown_write.h"
 #include "raft/planted.h"
 
 namespace kv739::client {
@@ -367,6 +368,12 @@ void Engine::FinishFailed(const OperationPtr& operation, kv::Code code,
   result.cause = operation->refusal;
   // The engine retries every other kWrongGroup.
   result.settled = code == kv::Code::kWrongGroup;
+  if (const WriteIdentity& id = operation->identity;
+      code == kv::Code::kUnknown && id.session != 0 &&
+      !operation->IsCallersSession()) {
+    result.value = kv::EncodeFields(
+        kv::UnknownWrite{id.group, id.session, id.sequence, FloorOf(id)});
+  }
   Finish(operation, std::move(result));
 }
 

@@ -86,6 +86,10 @@ bool Session::IsAuthenticated() const {
 bool Session::Prepare(Pending& next) {
   const Command* const command = next.command;
   if (command == nullptr) return true;
+  if (!unknown_writes_.empty() && doomed_ == 0 && UsesKeys(*command)) {
+    if (jobs_.empty()) SettleUnknownWrite();
+    return false;
+  }
   if (command->Has(Command::kScript | Command::kScriptBySha)) {
     return FindScript(next);
   }
@@ -95,6 +99,47 @@ bool Session::Prepare(Pending& next) {
        (multi_.active || !command->Has(Command::kBlocks))) ||
       (command->Has(Command::kTransaction) && !command->Has(Command::kRead));
   return joins_batch || jobs_.empty();
+}
+
+bool Session::UsesKeys(const Command& command) const {
+  if (multi_.active) return absl::string_view(command.name) == "exec";
+  if (command.Has(Command::kTransaction)) return command.Has(Command::kRead);
+  return command.in_cluster != nullptr ||
+         (command.on_keys != nullptr && command.flags != 0);
+}
+
+void Session::OnUnknown(const kv::Result& failure) {
+  if (const auto write = kv::DecodeFields<kv::UnknownWrite>(failure.value)) {
+    unknown_writes_.push_back(*write);
+  }
+}
+
+// If that fails, so do the queued commands, and the next one tries again.
+void Session::SettleUnknownWrite() {
+  waiting_ = true;
+  services_->backend->Execute(
+      {.front_end = server::FrontEnd::kRedis, .free = true, .is_server = true},
+      unknown_writes_.back().Settlement(), services_->options.timeout,
+      [this, self = shared_from_this()](const kv::Result& result) {
+        waiting_ = false;
+        const auto& map = services_->options.map;
+        if (kv::UnknownWrite::IsSettledBy(result) ||
+            (map && !map()->FindGroup(unknown_writes_.back().group))) {
+          unknown_writes_.pop_back();
+        } else {
+          doomed_ = queue_.size();
+        }
+        OnProgress();
+      });
+}
+
+std::string Session::DoomedError() const {
+  if (unknown_writes_.empty()) return std::string(kEarlierCommandFailed);
+  return absl::StrCat(
+      "UNAVAILABLE not executed, because an earlier write of this connection "
+      "may still take effect; retry when group ",
+      unknown_writes_.back().group.value(),
+      " responds, or use a new connection");
 }
 
 bool Session::FindScript(Pending& next) {
@@ -170,7 +215,7 @@ void Session::Run(Pending next, bool doomed) {
     return RunTransactionCommand(next, doomed);
   }
   if (multi_.active && !command->Has(Command::kBeforeAuth)) {
-    if (doomed) return Reject(command, std::string(kEarlierCommandFailed));
+    if (doomed) return Reject(command, DoomedError());
     return Queue(std::move(next));
   }
   if (command->local != nullptr) {
@@ -191,7 +236,7 @@ void Session::Run(Pending next, bool doomed) {
   } else if (next.script && !next.script->ok()) {
     Answer(EncodeError(next.script->status().message()));
   } else if (doomed && (command->flags != 0 || command->on_keys == nullptr)) {
-    Answer(EncodeError(kEarlierCommandFailed));
+    Answer(EncodeError(DoomedError()));
   } else if (command->Has(Command::kBlocks)) {
     StartBlocking(std::move(next));
   } else if (command->on_keys != nullptr) {
@@ -259,7 +304,8 @@ void Session::RunInCluster(Pending next) {
   next.command->in_cluster({std::move(next.arguments), &client_, services_,
                             [self = shared_from_this()](std::string reply) {
                               self->Resume(std::move(reply));
-                            }});
+                            },
+                            this});
 }
 
 void Session::Resume(std::string reply) {

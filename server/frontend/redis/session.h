@@ -1,6 +1,7 @@
 // The commands of one connection, without its socket. They take effect in their
 // order, and each gets exactly one reply, in that order. The commands on keys
 // that have arrived run together; the next ones wait until those are answered.
+// A write with an unknown outcome is settled before the next one runs.
 //
 // Threads: the listener's.
 #ifndef KV739_SERVER_FRONTEND_REDIS_SESSION_H_
@@ -14,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/request/unknown_write.h"
 #include "server/frontend/redis/command_parts.h"
 #include "server/frontend/redis/commands/command.h"
 #include "server/frontend/redis/commands/script_store.h"
@@ -96,6 +98,7 @@ class Session final : public JobOwner,
   };
 
   void OnReply(const Job& job, std::string reply, bool gave_up) override;
+  void OnUnknown(const kv::Result& failure) override;
   bool IsFull() const override;
   void TakeBack(Job job) override;
   void OnProgress() override;
@@ -104,6 +107,9 @@ class Session final : public JobOwner,
   bool IsAuthenticated() const;
   // False if the first command has to wait.
   bool Prepare(Pending& next);
+  bool UsesKeys(const Command& command) const;
+  void SettleUnknownWrite();
+  std::string DoomedError() const;
   bool FindScript(Pending& next);
   std::string Check(const Pending& next) const;
   void Run(Pending next, bool doomed);
@@ -151,7 +157,8 @@ class Session final : public JobOwner,
   size_t queued_bytes_ = 0;
   // The first commands of the queue were behind one that the cluster failed.
   size_t doomed_ = 0;
-  std::vector<Job> jobs_;  // for the next Submit()
+  std::vector<kv::UnknownWrite> unknown_writes_;  // that may still take effect
+  std::vector<Job> jobs_;                         // for the next Submit()
   size_t submitted_ = 0;
   size_t started_bytes_ = 0;  // of these two
   bool waiting_ = false;      // for a request outside the executor

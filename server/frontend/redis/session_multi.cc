@@ -20,7 +20,7 @@ void Session::RunTransactionCommand(const Pending& next, bool doomed) {
   }
   if (name == "watch") {
     if (multi_.active) return fail("ERR WATCH inside MULTI is not allowed");
-    return doomed ? FailWatch(kEarlierCommandFailed) : Watch(next.arguments);
+    return doomed ? FailWatch(DoomedError()) : Watch(next.arguments);
   }
   if (name == "multi") {
     if (multi_.active) return fail("ERR MULTI calls can not be nested");
@@ -61,8 +61,7 @@ void Session::Queue(Pending next) {
 void Session::Exec(bool doomed) {
   MultiState multi = std::exchange(multi_, {});
   if (doomed)
-    return Answer(
-        FailedExec(multi.queued.size(), EncodeError(kEarlierCommandFailed)));
+    return Answer(FailedExec(multi.queued.size(), EncodeError(DoomedError())));
   if (multi.rejected || multi.watch_failed) {
     return Answer(EncodeError(
         "EXECABORT Transaction discarded because of previous errors."));

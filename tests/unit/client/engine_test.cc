@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/request/unknown_write.h"
 #include "tests/support/requests.h"
 #include "tests/unit/client/maps.h"
 
@@ -320,6 +321,12 @@ TEST_F(EngineTest, AWriteThatWasSentAndNeverAnsweredIsUnknown) {
   EXPECT_FALSE(IsDone(put)) << "before its deadline";
   Advance(kMillisecond + 2 * TimerWheel<Operation>::kTick);
   EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
+  const kv::Request settlement =
+      kv::DecodeFields<kv::UnknownWrite>(put->result.value)
+          .value()
+          .Settlement();
+  EXPECT_EQ(settlement.session, sent.out.identity.session);
+  EXPECT_EQ(settlement.sequence, sent.out.identity.sequence);
 }
 
 TEST_F(EngineTest, ARefusalTakesAwayOnlyItsOwnDoubt) {

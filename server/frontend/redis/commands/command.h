@@ -36,6 +36,7 @@ struct ClusterContext {
   const ClientState* client = nullptr;
   Services* services = nullptr;
   absl::AnyInvocable<void(std::string)> done;
+  JobOwner* session = nullptr;  // for OnUnknown(), until `done` is called
 };
 
 struct Command {

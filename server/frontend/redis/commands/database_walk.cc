@@ -102,8 +102,14 @@ void DatabaseWalk::Execute(kv::Request request, absl::Duration time_left,
   if (request.IsPaged()) request.extension = kv::Extend();
   services().backend->Execute(
       identity_->sender, std::move(request), time_left,
-      [self = shared_from_this(), done = std::move(done)](
-          kv::Result result) mutable { done(std::move(result)); });
+      [self = shared_from_this(),
+       done = std::move(done)](kv::Result result) mutable {
+        if (result.code == kv::Code::kUnknown && self->context_.done &&
+            self->context_.session != nullptr) {
+          self->context_.session->OnUnknown(result);
+        }
+        done(std::move(result));
+      });
 }
 
 absl::Duration DatabaseWalk::TimeLeft() const {

@@ -579,7 +579,10 @@ void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
       std::max(batch->deadline(), backend_->MonotonicTime());
   absl::flat_hash_set<const JobOwner*> failed;
   for (const Job& job : batch->current()) {
-    if (unknown || job.deadline <= expired) failed.insert(job.owner.get());
+    if (!unknown && job.deadline > expired) continue;
+    if (failed.insert(job.owner.get()).second && unknown) {
+      job.owner->OnUnknown(failure);
+    }
   }
   std::vector<std::shared_ptr<JobOwner>> owners;
   std::vector<Job> remaining;

@@ -96,6 +96,8 @@ class JobOwner {
   // In the order of the jobs. With `gave_up`, the cluster did not respond in
   // time, and all later jobs of this owner fail too.
   virtual void OnReply(const Job& job, std::string reply, bool gave_up) = 0;
+  // Precedes the reply to a job whose request has failed with Code::kUnknown.
+  virtual void OnUnknown(const kv::Result& /*failure*/) {}
   // While true, the jobs that have not run are handed back, in their order.
   virtual bool IsFull() const = 0;
   virtual void TakeBack(Job job) = 0;

@@ -13,6 +13,7 @@
 namespace kv739::redis {
 namespace {
 
+using ::testing::AllOf;
 using ::testing::Each;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
@@ -223,6 +224,35 @@ TEST_F(SessionTest, AnUnknownOutcomeFailsWhatWaitsBehindIt) {
   EXPECT_THAT(Pipeline({"SET c 1", "EXEC", "SET d 1"}),
               ElementsAre("+QUEUED", StartsWith("-EXECABORT"), "+OK"));
   EXPECT_EQ(backend_.keys.size(), 1u);
+}
+
+TEST_F(SessionTest, CommandsOnKeysWaitUntilAnUnknownWriteIsSettled) {
+  server_.services.allow_flush = true;
+  for (const char* write : {"INCR n", "GETSET k 2", "FLUSHALL"}) {
+    backend_.Put("k", "1");
+    kv::Result settlement = kv::Failure(kv::Code::kTimeout, "no leader");
+    backend_.intercept =
+        [&](const kv::Request& request) -> std::optional<kv::Result> {
+      if (request.session == 7 && request.sequence == 3) return settlement;
+      if (!request.IsWrite()) return std::nullopt;
+      kv::Result unknown = kv::Failure(kv::Code::kUnknown, "no response");
+      unknown.value = kv::EncodeFields(kv::UnknownWrite{raft::GroupId(), 7, 3});
+      return unknown;
+    };
+    EXPECT_THAT(Do(write), StartsWith("-UNKNOWN"));
+    EXPECT_THAT(Pipeline({"PING", "MULTI", "GET k"}),
+                ElementsAre("+PONG", "+OK", "+QUEUED"));
+    EXPECT_TRUE(backend_.requests.empty());
+    for (const char* next : {"EXEC", "GET k", "SET k 3", "WATCH k", "DBSIZE"}) {
+      EXPECT_THAT(Do(next), AllOf(StartsWith("-UNAVAILABLE"),
+                                  HasSubstr("may still take effect")));
+      EXPECT_EQ(backend_.requests.size(), 1u) << next;
+    }
+    settlement = kv::Failure(kv::Code::kSequenceRefused, "it was used");
+    EXPECT_THAT(Pipeline({"UNWATCH", "GET k"}), ElementsAre("+OK", "$1 1"));
+    EXPECT_EQ(Do("GET k"), "$1 1");
+    EXPECT_EQ(backend_.requests.size(), 1u);
+  }
 }
 
 TEST_F(SessionTest, AFullDiskOrNamespaceIsOutOfMemory) {
