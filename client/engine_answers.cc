@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/engine.h"
+#include "kv/request/hash_roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
@@ -202,6 +203,8 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
                  "the server's result of the transaction is malformed");
     return;
   }
+  if (request.extension == nullptr)
+    kv::HideHashRoots(!request.IsWrite(), &answer);
   if (request.IsBlind()) {
     // Servers of the first release tell all the same.
     answer.found = false;

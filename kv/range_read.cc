@@ -9,6 +9,7 @@
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/index/key_index.h"
+#include "kv/joined_hash.h"
 #include "kv/request/range.h"
 #include "kv/scan.h"
 #include "kv/slots/slot_page.h"
@@ -245,8 +246,12 @@ absl::StatusOr<bool> RangeRead::Take(const Candidate& candidate) {
   const std::string& key = candidate.key;
   const Slot slot = SlotOf(table_->function, key);
   if (!table_->served[slot]) return false;
-  const absl::StatusOr<StoredValue> value = ValueOf(candidate);
+  absl::StatusOr<StoredValue> value = ValueOf(candidate);
   if (!value.ok()) return value.status();
+  std::string joined;
+  absl::Status status =
+      JoinListedHash(*view_, group_, slot, key, request_, &*value, &joined);
+  if (!status.ok()) return status;
   ++keys_read_;
   read_bytes_ += value->bytes.size();
   work_ += value->bytes.size() / 1024;

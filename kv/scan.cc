@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/joined_hash.h"
 #include "kv/key_selection.h"
 #include "kv/page_rules.h"
 #include "kv/slots/slot_page.h"
@@ -138,6 +139,10 @@ class Pager {
       EndBefore({slot, key});
       return absl::OkStatus();
     }
+    std::string joined;
+    absl::Status status = JoinListedHash(view_, group_, static_cast<Slot>(slot),
+                                         key, request_, &value, &joined);
+    if (!status.ok()) return status;
     const absl::string_view wanted =
         request_.keys_only ? absl::string_view() : value.bytes;
     const uint64_t bytes = key.size() + wanted.size() + kScanEntryOverhead;

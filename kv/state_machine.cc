@@ -395,12 +395,11 @@ class StateMachineImpl : public StateMachine {
     answer.existed = result->existed;
     answer.version = result->version;
     if (command.caller) answer.fingerprint = FingerprintOf(command);
-    answer.old_size = static_cast<uint32_t>(result->old_value.size());
-    if (wants_old_values_) {
-      answer.old_value = result->old_value;
-    } else {
-      answer.old_value = std::move(result->old_value);
+    if (!IsCollection(result->type)) {
+      answer.old_value =
+          wants_old_values_ ? result->old_value : std::move(result->old_value);
     }
+    answer.old_size = static_cast<uint32_t>(answer.old_value.size());
     if (answer.code == ApplyCode::kNotOwned &&
         KV739_PLANTED(K1_refusal_not_remembered)) {
       return absl::OkStatus();
@@ -656,7 +655,8 @@ class StateMachineImpl : public StateMachine {
       old = {};
       if (all_read) keys_.RemoveExpired(&item, command.stamp);
     }
-    const bool is_root = IsCollection(old.type);
+    // The leader joins the pages of a hash for its first answer.
+    const bool is_root = old.type > ValueType::kLargeHash;
     if (is_root) old = {.existed = true};
     old = command.old.value_or(old);
     const Action action = ActionOf(command);

@@ -6,6 +6,7 @@
 #include "absl/container/inlined_vector.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/joined_hash.h"
 #include "kv/slots/slot_page.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
@@ -64,16 +65,39 @@ void StateReader::ReadMany(absl::Span<const absl::string_view> keys,
 }
 
 // Slots and value of one moment.
-absl::StatusOr<Value> StateReader::GetAsServed(absl::string_view key) const {
-  KV739_PROBE(kv_read_during_a_snapshot_installation);
+absl::StatusOr<Value> StateReader::GetAsServed(absl::string_view key,
+                                               bool joins_hash) const {
   const std::unique_ptr<View> view = engine_->NewView();
   const absl::StatusOr<std::shared_ptr<const SlotTable>> slots =
       ReadSlotTable(*view, group_);
   if (!slots.ok()) return slots.status();
-  if (*slots == nullptr) return GetFrom(*view, SlotFunction::kHash, key);
-  const SlotFunction function = (*slots)->function;
-  if (!(*slots)->served[SlotOf(function, key)]) return NotServed();
-  return GetFrom(*view, function, key);
+  const SlotFunction function =
+      *slots != nullptr ? (*slots)->function : SlotFunction::kHash;
+  const Slot slot = SlotOf(function, key);
+  if (*slots != nullptr && !(*slots)->served[slot]) return NotServed();
+  absl::StatusOr<Value> value = GetFrom(*view, function, key);
+  if (!value.ok() || !joins_hash) return value;
+  StoredValue stored{value->version, value->value, value->expiry, value->type};
+  std::string joined;
+  absl::Status status = JoinHash(*view, group_, slot, key, &stored, &joined);
+  if (!status.ok()) return status;
+  return stored.type == value->type ? value
+                                    : ValueOf(stored, std::move(joined));
+}
+
+absl::StatusOr<Value> StateReader::GetJoined(absl::string_view key) const {
+  return GetAsServed(key, /*joins_hash=*/true);
+}
+
+void StateReader::JoinReturned(absl::string_view key, bool replaced,
+                               Item* item) const {
+  StoredValue stored{item->version, item->value, item->expiry, item->type};
+  std::string joined;
+  JoinEarlierHash(*engine_->NewView(), group_, key, replaced, &stored, &joined)
+      .IgnoreError();
+  if (std::exchange(item->type, stored.type) != stored.type) {
+    item->value = std::move(joined);
+  }
 }
 
 // `store`: an engine or a view.
@@ -95,7 +119,10 @@ absl::StatusOr<Value> StateReader::Get(absl::string_view key) const {
   while (true) {
     const uint64_t generation = served_.generation();
     if (generation != 0) [[unlikely]] {
-      if (generation % 2 != 0) return GetAsServed(key);
+      if (generation % 2 != 0) {
+        KV739_PROBE(kv_read_during_a_snapshot_installation);
+        return GetAsServed(key, /*joins_hash=*/false);
+      }
       if (!served_.Has(SlotOf(served_.function(), key)) &&
           !KV739_PLANTED(R7_read_by_old_owner)) {
         return NotServed();

@@ -38,6 +38,10 @@ inline constexpr size_t kHugeValueBytes = 64 << 10;
 class StateReader {
  public:
   absl::StatusOr<Value> Get(absl::string_view key) const;
+  // With a large hash as one value, if it fits (kv/joined_hash.h).
+  absl::StatusOr<Value> GetJoined(absl::string_view key) const;
+  // JoinEarlierHash() for an item of a write's result. It stays on an error.
+  void JoinReturned(absl::string_view key, bool replaced, Item* item) const;
   // Get() of up to kMaxReadTogether keys, whose cache misses overlap. `take`
   // is called once for each, in their order.
   void GetTogether(absl::Span<const absl::string_view> keys,
@@ -82,7 +86,8 @@ class StateReader {
   void ReadMany(absl::Span<const absl::string_view> keys,
                 void (Engine::*read)(absl::Span<KeyRead>) const,
                 size_t max_bytes, Visit visit) const;
-  absl::StatusOr<Value> GetAsServed(absl::string_view key) const;
+  absl::StatusOr<Value> GetAsServed(absl::string_view key,
+                                    bool joins_hash) const;
   template <typename Store>
   absl::StatusOr<Value> GetFrom(const Store& store, SlotFunction function,
                                 absl::string_view key) const;

@@ -16,7 +16,8 @@ void EncodeItem(kv::Item* in, Message* out) {
   out->set_version(version);
   out->set_ttl_ms(ttl_ms);
   out->set_expiry(expiry);
-  out->set_hash(type == kv::ValueType::kHash);
+  out->set_hash(type == kv::ValueType::kHash ||
+                type == kv::ValueType::kLargeHash);
 }
 
 template <typename Message>

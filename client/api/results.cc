@@ -23,6 +23,11 @@ const char* BytesOf(const std::string& bytes, size_t* length) {
   return bytes.c_str();
 }
 
+// Also one that is listed or watched without its value.
+int IsHash(const kv::Item& item) {
+  return item.is_hash() || item.type == kv::ValueType::kLargeHash ? 1 : 0;
+}
+
 }  // namespace
 }  // namespace kv739::client
 
@@ -93,10 +98,10 @@ int kv739_result_is_hash(const kv739_result* result) {
   return OrEmpty(result).is_hash() ? 1 : 0;
 }
 int kv739_scan_result_is_hash(const kv739_scan_result* result, size_t index) {
-  return EntryOf(result, index).is_hash() ? 1 : 0;
+  return IsHash(EntryOf(result, index));
 }
 int kv739_event_is_hash(const kv739_event* event) {
-  return OrEmpty(event).is_hash() ? 1 : 0;
+  return IsHash(OrEmpty(event));
 }
 
 }  // extern "C"

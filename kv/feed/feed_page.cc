@@ -3,9 +3,26 @@
 #include "absl/strings/match.h"
 #include "kv/feed/feed_writer.h"
 #include "kv/format/records.h"
+#include "kv/joined_hash.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
+namespace {
+
+// Encodes the event with its hash, or without a value if the key has changed.
+absl::Status JoinHashOfEvent(const View& view, raft::GroupId group,
+                             FeedEvent event, std::string* record) {
+  StoredValue value{event.version, event.value, event.expiry, event.type};
+  std::string joined;
+  absl::Status status = JoinEarlierHash(view, group, event.key,
+                                        /*replaced=*/false, &value, &joined);
+  event.type = value.type;
+  event.value = event.is_hash() ? value.bytes : "";
+  AppendFeedEvent(event, record);
+  return status;
+}
+
+}  // namespace
 
 bool FeedFilter::HasOwner(absl::string_view key) const {
   return exact ? key == prefix : absl::StartsWith(key, prefix);
@@ -67,6 +84,7 @@ bool FeedPage::Add(Version serial, const FeedEvent& event,
   if (!filter_.Matches(event)) return true;
   std::string without_elements;
   if (IsCollection(event.type) && filter_.kinds != KeyKinds::kPages) {
+    lacks_hash_ = lacks_hash_ || MayJoinHash(event.type, event.value);
     FeedEvent stripped = event;
     stripped.value = {};
     AppendFeedEvent(stripped, &without_elements);
@@ -92,6 +110,7 @@ absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group,
   }
   bool sound = true;
   bool splits_transaction = false;
+  absl::Status joining;
   absl::Status status = view.Scan(
       NumberedKey(group, Space::kFeed, std::max(serial_, table->trimmed()) + 1),
       NumberedKey(group, Space::kFeed, meta->last_version + 1),
@@ -100,6 +119,13 @@ absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group,
         FeedEvent event;
         sound =
             ParseNumberedKey(key, &serial) && DecodeFeedEvent(bytes, &event);
+        std::string joined;
+        if (sound && filter_.kinds != KeyKinds::kPages &&
+            MayJoinHash(event.type, event.value) && filter_.Matches(event)) {
+          joining.Update(JoinHashOfEvent(view, group, event, &joined));
+          bytes = joined;
+          sound = DecodeFeedEvent(bytes, &event);
+        }
         const bool more = sound && Add(serial, event, bytes);
         if (sound && examined != nullptr && serial == serial_) {
           examined->Add(serial, event, bytes);
@@ -108,6 +134,7 @@ absl::Status FeedPage::ReadFrom(const View& view, raft::GroupId group,
         return more;
       });
   if (!sound) return Damaged(group, "event");
+  status.Update(joining);
   if (status.ok() && !complete_) EndAt(meta->last_version);
   if (examined != nullptr) examined->EndAt(serial_, splits_transaction);
   return status;

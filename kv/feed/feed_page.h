@@ -73,6 +73,8 @@ class FeedPage {
   const FeedFilter& filter() const { return filter_; }
   Version serial() const { return serial_; }
   bool complete() const { return complete_; }  // the feed has more
+  // An event lacks a hash that ReadFrom() may be able to join.
+  bool lacks_hash() const { return lacks_hash_; }
   size_t examined_bytes() const { return examined_; }
 
  private:
@@ -81,6 +83,7 @@ class FeedPage {
   std::string events_;
   size_t examined_ = 0;
   bool complete_ = false;
+  bool lacks_hash_ = false;
 };
 
 }  // namespace kv739::kv

@@ -191,6 +191,7 @@ std::string FeedForClient(absl::string_view answer, uint32_t client_level) {
     Version serial = 0;
     FeedEvent event;
     if (!ReadAnsweredEvent(&in, &serial, &event)) return std::string(answer);
+    if (event.type == ValueType::kLargeHash) event.type = ValueType::kHash;
     event.type = TypeForClient(event.type, client_level);
     record.clear();
     AppendFeedEvent(event, &record);

@@ -168,6 +168,7 @@ void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
       (*object)["expiry"] = absl::StrCat(item.expiry);
     }
   });
+  if (item.type == kv::ValueType::kLargeHash) (*object)["hash"] = true;
   if (kv::IsCollection(item.type))
     (*object)[type_field] = kv::NameOf(item.type);
 }

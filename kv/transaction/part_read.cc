@@ -1,11 +1,13 @@
 #include "kv/transaction/part_read.h"
 
 #include <algorithm>
+#include <list>
 #include <string>
 #include <vector>
 
 #include "absl/algorithm/container.h"
 #include "kv/format/records.h"
+#include "kv/joined_hash.h"
 #include "kv/transaction/evaluation.h"
 #include "raft/planted.h"
 
@@ -35,6 +37,8 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
   PartRead read;
   std::string data_key;
   size_t bytes = 0;
+  std::list<std::string> joined;
+  size_t joined_bytes = 0;
   for (size_t n = 0; n < keys.size(); ++n) {
     const absl::string_view key = keys[n].key;
     const Slot slot = SlotOf(function, key);
@@ -59,6 +63,14 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
       return read;
     }
     if (visibility == Visibility::kExpired) *value = {};
+    // Both branches together cannot return more.
+    if (time.joins_hashes && value->type == ValueType::kLargeHash &&
+        joined_bytes <= 2 * kMaxTransactionResultBytes) {
+      absl::Status status = JoinHash(*state.engine.NewView(), state.group, slot,
+                                     key, &*value, &joined.emplace_back());
+      if (!status.ok()) return status;
+      joined_bytes += joined.back().size();
+    }
     states[n] = {*value, now};
     // A missing key may have been created and deleted meanwhile.
     const Version version =

@@ -13,10 +13,11 @@
 
 namespace kv739::kv {
 
-// When a read takes place.
+// When and how a read takes place.
 struct ReadTime {
   Millis now = 0;  // the group's clock, as far as the replica knows
   bool passes_intents = false;  // a stale read
+  bool joins_hashes = false;    // see kv/joined_hash.h
 };
 
 enum class Visibility : uint8_t {

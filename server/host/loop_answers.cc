@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "kv/joined_hash.h"
 #include "raft/planted.h"
 #include "server/host/client_sockets.h"
 #include "server/host/loop.h"
@@ -40,6 +41,12 @@ absl::StatusOr<kv::Version> ReadFloor(const ReadyReads& ready,
   if (!last.ok()) return last.status();
   // Another key of the slot may have expired without a new version so far.
   return *last + (for_slot && ready.removals_pending ? 1 : 0);
+}
+
+// Only a reader thread may read its pages.
+bool NeedsJoin(const Operation& get, const absl::StatusOr<kv::Value>& value) {
+  return get.extension == nullptr && value.ok() &&
+         kv::MayJoinHash(value->type, value->value);
 }
 
 void AnswerGet(const ReadyReads& ready, Operation& operation,
@@ -183,17 +190,21 @@ void Loop::ServeReads(Turn& turn) {
     const auto serve = [&] {
       if (gets.empty()) return;
       size_t next = 0;
+      const auto defer = [&](kv::Deferral why) {
+        GetQueue& queue =
+            why == kv::Deferral::kHugeValue ? huge_gets_ : disk_gets_;
+        queue.Add(ready, std::move(*gets[next++]), turn);
+        queued = true;
+      };
       ready.machine->GetCached(
           answerer.Begin(gets),
           [&](absl::StatusOr<kv::Value> value) {
+            if (NeedsJoin(*gets[next], value)) [[unlikely]] {
+              return defer(kv::Deferral::kHugeValue);
+            }
             answerer.Answer(ready, *gets[next++], std::move(value));
           },
-          [&](kv::Deferral why) {
-            GetQueue& queue =
-                why == kv::Deferral::kHugeValue ? huge_gets_ : disk_gets_;
-            queue.Add(ready, std::move(*gets[next++]), turn);
-            queued = true;
-          });
+          defer);
       gets.clear();
     };
     for (Operation& operation : ready.reads) {
@@ -242,6 +253,9 @@ void Loop::ServeQueuedGets(GetQueue* queue) {
   size_t next = 0;
   ready->machine->GetTogether(
       answerer.Begin(gets), [&](absl::StatusOr<kv::Value> value) {
+        if (NeedsJoin(*gets[next], value)) {
+          value = ready->machine->GetJoined(gets[next]->key);
+        }
         // The latency in the metrics includes the wait for the disk.
         turn.now_nanos = parts_.clock->MonotonicNanos();
         answerer.Answer(*ready, *gets[next++], std::move(value));

@@ -269,7 +269,8 @@ void WriteQueue::Propose(Turn& turn) {
     in_flight_.push_back(InFlight{
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
         operation.deadline_nanos, operation.map_epoch, operation.session != 0,
-        paced_bytes, std::move(operation.sink), std::move(operation.key),
+        operation.extension != nullptr, paced_bytes, std::move(operation.sink),
+        std::move(operation.key),
         static_cast<uint32_t>(operation.payload().size()), operation.timeline});
     ++at.index;
   }

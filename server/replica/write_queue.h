@@ -117,6 +117,7 @@ class WriteQueue {
     uint64_t deadline_nanos;
     uint64_t map_epoch;  // for a write that meets an intent and is repeated
     bool of_session;
+    bool extended;
     uint32_t paced_bytes;  // LargeWrites::BytesOf()
     std::shared_ptr<ReplySink> sink;
     // For the log of slow requests.

@@ -2,8 +2,11 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/hash_roots.h"
+#include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "server/replica/write_queue.h"
 
@@ -76,6 +79,46 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
   return reply;
 }
 
+// The log returns the root of a large hash. Its pages are still there, because
+// the leader deletes unused ones with a later entry.
+void JoinHashesOfWrite(const kv::StateReader& machine, const raft::Entry& entry,
+                       const Operation& write, bool is_retry,
+                       kv::Result* reply) {
+  const auto is_root = [](const kv::Item& item) {
+    return item.type == kv::ValueType::kLargeHash;
+  };
+  if (is_root(*reply)) {
+    machine.JoinReturned(write.key, !write.IsConditional() || reply->swapped,
+                         reply);
+    kv::HideHashRoots(/*of_read=*/false, reply);
+  }
+  if (write.action != kv::Action::kTransaction ||
+      reply->transaction == nullptr ||
+      std::ranges::none_of(reply->transaction->results, is_root)) {
+    return;
+  }
+  const kv::Request request = kv::RequestOf(*kv::DecodeCommand(*entry.data));
+  const auto& steps =
+      request.As<kv::Transaction>()
+          ->branches[reply->transaction->succeeded ? kv::kThen : kv::kElse];
+  std::vector<kv::StepResult>& results = reply->transaction->results;
+  uint64_t bytes = 0;
+  for (const kv::Item& item : results) bytes += item.value.size();
+  for (size_t n = 0; n < std::min(steps.size(), results.size()); ++n) {
+    if (!is_root(results[n])) continue;
+    const auto replaces = [&key = steps[n].key](const kv::Step& step) {
+      return step.key == key && (step.action == kv::Action::kPut ||
+                                 step.action == kv::Action::kDelete);
+    };
+    kv::Item item = results[n];
+    machine.JoinReturned(
+        steps[n].key, !is_retry && std::ranges::any_of(steps, replaces), &item);
+    bytes = bytes - results[n].value.size() + item.value.size();
+    if (bytes > kv::kMaxTransactionResultBytes) return;
+    results[n].item() = std::move(item);
+  }
+}
+
 }  // namespace
 
 // What an answer needs of the oldest proposal.
@@ -122,6 +165,7 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
     return;
   }
   const raft::LogPosition proposed = in_flight_.front().position;
+  const bool extended = in_flight_.front().extended;
   Operation operation = TakeInFlight();
   if (proposed != raft::LogPosition{entry.term, entry.index}) {
     // Replaced by another leader's entry: it has not and will not happen.
@@ -132,16 +176,21 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
     // The request itself was not kept, but the entry has all of it.
     const kv::Command command = *kv::DecodeCommand(*entry.data);
     static_cast<kv::Request&>(operation) = kv::RequestOf(command);
+    if (extended) operation.extension = kv::Extend();
     operation.group = replica_.group;
     operation.session_caller = command.caller.value_or(kv::SessionCaller());
     return replica_.Block(std::move(operation), turn);
   }
   const bool is_transaction = operation.action == kv::Action::kTransaction ||
                               operation.action == kv::Action::kDecide;
+  const bool is_retry = result.duplicate;
   kv::Result reply = is_transaction && result.code == kv::ApplyCode::kOk
                          ? kv::ResultOfTransaction(result.old_value)
                          : ReplyOf(std::move(result), operation.IsConditional(),
                                    operation.session != 0);
+  if (!extended) {
+    JoinHashesOfWrite(*replica_.machine, entry, operation, is_retry, &reply);
+  }
   reply.group = replica_.group;
   reply.map_epoch = replica_.maps->epoch();
   turn.Answer(operation, std::move(reply));

@@ -26,6 +26,7 @@ set_tests_properties(redis_largest_commands PROPERTIES RUN_SERIAL ON)
 kv739_redis_test(redis_at_leader fault at_leader.py)
 kv739_redis_test(redis_messages integration messages.py)
 kv739_redis_test(redis_collections integration stored_collections.py)
+kv739_redis_test(redis_large_hashes integration large_hashes.py)
 kv739_redis_test(redis_listener integration listener.py)
 set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)
 

@@ -2,12 +2,15 @@
 
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "client/api/requests.h"
 #include "client/api/results.h"
 #include "client/command/base/handles.h"
 #include "client/command/base/option_values.h"
@@ -15,6 +18,7 @@
 #include "client/command/keys/deletion.h"
 #include "client/command/keys/elements.h"
 #include "client/command/keys/listing.h"
+#include "kv/request/hash_roots.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/text.h"
 #include "kv/text/value_json.h"
@@ -37,6 +41,7 @@ struct KeyArguments {
   bool may_use_session = false;   // of --session-file
   std::optional<uint64_t> at_least;
   ElementArguments elements;
+  bool pages = false;  // --offset or --count
   ScanArguments scan;
   DeletePrefixArguments deletion;
 };
@@ -129,13 +134,16 @@ void TakeGet(CLI::App* verb, KeyArguments* a) {
   verb->add_flag("--elements", a->elements.wanted,
                  "Show any key as elements; it may have up to 4,096 bytes")
       ->excludes(prefix, output);
+  const auto set_pages = [a](const std::string& /*word*/) { a->pages = true; };
   verb->add_option("--offset", a->elements.offset,
                    "Of a collection: the first element to show, from 0")
       ->check(CLI::NonNegativeNumber)
+      ->each(set_pages)
       ->excludes(prefix);
   verb->add_option("--count", a->elements.count,
                    "Of a collection: maximum number of elements (default: 100)")
       ->check(CLI::Range(1, 1000000))
+      ->each(set_pages)
       ->excludes(prefix);
   TakeConsistency(verb, a, prefix);
   verb->footer(
@@ -266,7 +274,7 @@ Json WriteJson(const KeyArguments& a, const KeyResult& r, const char* flag) {
 int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
   Json json = {{"key", ValueJson(a.key)}, {"found", r.code == 0}};
   if (!r.value) return ReportNo(context, json, "no such key: " + Escape(a.key));
-  if (kv::IsCollection(r.item.type)) {
+  if (kv::IsCollection(r.item.type) || (r.item.is_hash() && a.pages)) {
     return ShowElements(context, a.key, a.elements, a.several);
   }
   if (context.options.json) {
@@ -444,11 +452,20 @@ int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
   }
   const int timeout_ms = context.options.timeout_ms;
   kv739_result* raw = nullptr;
-  const int code =
+  int code =
       a.at_least
           ? kv739_client_get_at_least(*client, a.key.data(), a.key.size(),
                                       *a.at_least, timeout_ms, &raw)
           : kv739_client_execute(*client, &request, timeout_ms, &raw);
+  // Its elements and its time to live can still be shown.
+  if (code < 0 && a.output != "raw" &&
+      absl::StrContains(kv739_last_error(), kv::kHashIsNoValue)) {
+    kv::Request get{{kv::Action::kGet, a.key}};
+    get.extension = kv::Extend();
+    kv::Result root;
+    code = client::Execute(*client, std::move(get), timeout_ms, &root);
+    if (code >= 0) raw = new kv739_result{{std::move(root.item()), root.found}};
+  }
   if (code < 0) {
     return context.Fail(ExitOf(code),
                         absl::StrCat(a.several ? Escape(a.key) + ": " : "",

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/frames.h"
+#include "kv/request/hash_roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "server/os/local_address.h"
@@ -21,6 +22,16 @@ namespace {
 constexpr int kReadsPerTurn = 16;
 // Buffers that were larger are not kept for the next message.
 constexpr size_t kMaxKeptBytes = 256 << 10;
+
+// For a client that knows no collections.
+void HideLargeHashes(kv::Result* reply) {
+  kv::HideHashRoots(reply->label.IsRead(), reply);
+  if (reply->page == nullptr) return;
+  for (kv::Item& entry : reply->page->entries) {
+    if (entry.type == kv::ValueType::kLargeHash)
+      entry.type = kv::ValueType::kHash;
+  }
+}
 
 }  // namespace
 
@@ -269,6 +280,7 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
 // ---- sending ----
 
 void ClientConnection::Deliver(kv::Result reply) {
+  if (client_level_ < kv::kCollectionLevel) HideLargeHashes(&reply);
   // Encoded, it takes less memory while it waits.
   if (const auto result = std::exchange(reply.transaction, nullptr)) {
     reply.value = kv::EncodeTransactionAnswer(*result, client_level_);

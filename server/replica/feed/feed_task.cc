@@ -234,7 +234,8 @@ class FeedTask final : public ReplicaTask {
     request->searched = range.after;
     if (const auto examined = std::exchange(request->examined, nullptr)) {
       kv::FeedPage page(&request->filter, request->searched);
-      if (examined->Fill(&page) && !page.events().empty()) {
+      if (examined->Fill(&page) && !page.events().empty() &&
+          !page.lacks_hash()) {
         responder_.AnswerPage(std::move(request), page);
         return page.examined_bytes();
       }
@@ -247,9 +248,12 @@ class FeedTask final : public ReplicaTask {
     kv::FeedPage page(&request->filter, request->searched);
     recent_.Fill(&page, range.until, last_version());
     const size_t examined = page.examined_bytes();
-    if (page.events().empty() && !page.complete() &&
-        request->feed.arrival == 0 && responder_.KnowsTopology(*request) &&
-        context_.turn().now_nanos < request->until_nanos) {
+    if (page.lacks_hash()) {
+      stored_.Add(std::move(request));
+    } else if (page.events().empty() && !page.complete() &&
+               request->feed.arrival == 0 &&
+               responder_.KnowsTopology(*request) &&
+               context_.turn().now_nanos < request->until_nanos) {
       request->searched = page.serial();
       waiters_.Add(std::move(request));
     } else {

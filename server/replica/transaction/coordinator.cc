@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/joined_hash.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/replica/transaction/transaction_plan.h"
@@ -74,6 +75,9 @@ struct TransactionCoordinator::Run {
 
   const kv::Transaction& whole() const {
     return *request.As<kv::Transaction>();
+  }
+  bool joins_hashes() const {
+    return !request.IsWrite() && request.extension == nullptr;
   }
   // The peeks of all other groups must precede a group's confirmed read. Home
   // peeks first, so a single participant need not wait for a second request.
@@ -174,6 +178,7 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
   }
   PartReader::Read own{
       .part = {run->request.body, &run->whole()},
+      .time = {.joins_hashes = run->joins_hashes()},
       .since_nanos = run->since_nanos,
       .deadline_nanos = run->deadline_nanos,
       .done = [this, run](kv::Result result, kv::PartRead read) {
@@ -282,6 +287,7 @@ void TransactionCoordinator::OnPeeked(const RunPointer& run, Call* call,
 void TransactionCoordinator::ReadOwnPart(const RunPointer& run) {
   reader_.Start(
       {.part = std::make_shared<kv::Transaction>(run->calls.front().part),
+       .time = {.joins_hashes = run->joins_hashes()},
        .since_nanos = run->since_nanos,
        .deadline_nanos = run->deadline_nanos,
        .done = [this, run, id = run->id](kv::Result result, kv::PartRead read) {
@@ -323,7 +329,8 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
       .after_conflict = run->after_conflict,
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
       .timeout_ms =
-          (run->deadline_nanos - std::min(now, run->deadline_nanos)) / kMilli};
+          (run->deadline_nanos - std::min(now, run->deadline_nanos)) / kMilli,
+      .joins_hashes = run->joins_hashes()};
   call->node = context_.mail().Ask(call->group, item);
   call->part = std::move(std::get<PartRequest>(item).prepare.part);
   call->heard_nanos = now;
@@ -456,6 +463,15 @@ void TransactionCoordinator::OnDecided(const RunPointer& run,
     if (found != attempts_.end()) found->second = nullptr;
     run->id = {};
     if (!run->request.IsWrite()) result.code = kv::Code::kUnavailable;
+  }
+  // A read with intents is evaluated by the log, which joins no hash.
+  if (run->joins_hashes() && result.transaction != nullptr &&
+      absl::c_any_of(result.transaction->results, [](const kv::Item& item) {
+        return kv::MayJoinHash(item.type, item.value);
+      })) {
+    result = kv::Failure(kv::Code::kUnavailable,
+                         "other clients keep changing the keys while a large "
+                         "hash is read; retry, or read the hash alone");
   }
   End(run, std::move(result));
 }

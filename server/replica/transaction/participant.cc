@@ -97,6 +97,7 @@ void TransactionParticipant::Read(const CallPointer& call, PartRequest request,
       std::make_shared<kv::Transaction>(std::move(request.prepare.part));
   PartReader::Read confirmed{
       .part = part,
+      .time = {.joins_hashes = request.joins_hashes},
       .since_nanos = since,
       .deadline_nanos = deadline,
       .done = [this, call, id](kv::Result result, const kv::PartRead& read) {

@@ -5,6 +5,11 @@ namespace {
 
 constexpr uint8_t kTransactionMessageFormat = 1;
 
+auto& SecondFlagOf(auto& request) {
+  return request.mode == PartRequest::Mode::kPrepare ? request.after_conflict
+                                                     : request.joins_hashes;
+}
+
 struct ItemWriter {
   std::string* out;
 
@@ -12,7 +17,7 @@ struct ItemWriter {
     kv::AppendPrepare(request.prepare, out);
     out->push_back(static_cast<char>(request.mode));
     out->push_back(request.holds_intents ? 1 : 0);
-    out->push_back(request.after_conflict ? 1 : 0);
+    out->push_back(SecondFlagOf(request) ? 1 : 0);
     kv::AppendVarint(out, request.waited_ms);
     kv::AppendVarint(out, request.timeout_ms);
   }
@@ -64,8 +69,8 @@ struct ItemReader {
            IsValidPart(&request.prepare.part) &&
            in->Enum(PartRequest::Mode::kPeekThenRead, &request.mode) &&
            in->Bool(&request.holds_intents) &&
-           in->Bool(&request.after_conflict) &&
-           in->Varint(&request.waited_ms) && in->Varint(&request.timeout_ms);
+           in->Bool(&SecondFlagOf(request)) && in->Varint(&request.waited_ms) &&
+           in->Varint(&request.timeout_ms);
   }
   bool operator()(PartReply& reply) const {
     return kv::ReadTransactionId(in, &reply.id) &&

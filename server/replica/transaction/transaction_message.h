@@ -24,6 +24,8 @@ struct PartRequest {
   bool after_conflict = false;  // wait until the keys have no intent at all
   uint64_t waited_ms = 0;       // since the transaction arrived at home
   uint64_t timeout_ms = 0;
+  // Of a read. It is sent as `after_conflict`, which only a prepare has.
+  bool joins_hashes = false;
 };
 
 struct PartReply {

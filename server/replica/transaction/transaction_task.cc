@@ -212,10 +212,12 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
     if (!request.read_at) request.read_at = context_.now();
     auto get = std::make_shared<kv::Transaction>();
     get->branches[kv::kThen].push_back({kv::Action::kGet, request.key});
-    PartReader::Read read{.part = std::move(get),
-                          .time = {*request.read_at, request.stale},
-                          .since_nanos = context_.SinceOf(request),
-                          .deadline_nanos = context_.DeadlineOf(request)};
+    PartReader::Read read{
+        .part = std::move(get),
+        .time = {*request.read_at, request.stale,
+                 request.HasKey() && request.extension == nullptr},
+        .since_nanos = context_.SinceOf(request),
+        .deadline_nanos = context_.DeadlineOf(request)};
     read.done = [this, request = std::move(request)](
                     kv::Result result, kv::PartRead outcome) mutable {
       if (result.ok() && request.IsPaged())

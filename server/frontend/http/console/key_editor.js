@@ -138,6 +138,8 @@ async function read(key) {
   say('Reading.');
   if (isLong(key)) return readElements(key, [0]);
   const response = await request(pathOf(key));
+  // A hash that is too large for a value.
+  if (response.status === 400 && thisRead === latestRead) return readElements(key, [0]);
   const bytes = response.status === 404 ? null : await bodyOf(response, 'arrayBuffer');
   if (thisRead !== latestRead) return;
   if (bytes === null) {

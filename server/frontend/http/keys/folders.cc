@@ -123,8 +123,10 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
     const size_t end = std::min(first + kSizesAtOnce, keys_.size());
     reading_ = end - first;
     for (size_t i = first; i < end; ++i) {
+      kv::Request get = KeyRequest(kv::Action::kGet, *keys_[i].name);
+      get.extension = kv::Extend();  // so that no pages of a hash are read
       client_.Execute(
-          KeyRequest(kv::Action::kGet, *keys_[i].name),
+          std::move(get),
           [self = shared_from_this(), i, end](kv::Result& result) {
             if (result.ok() && result.found && !kv::IsCollection(result.type)) {
               self->keys_[i].bytes = result.value.size();

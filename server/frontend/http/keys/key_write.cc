@@ -61,12 +61,12 @@ void WriteIfAllowed(const std::shared_ptr<ConditionalWrite>& write) {
       write->request.action == kv::Action::kPut) {
     return WriteFor(0, write);
   }
-  write->client.Execute(KeyRequest(kv::Action::kGet, write->request.key),
-                        [write](kv::Result& result) {
-                          if (!result.ok())
-                            return write->reply(Failure(result));
-                          WriteFor(result.version, write);
-                        });
+  kv::Request get = KeyRequest(kv::Action::kGet, write->request.key);
+  get.extension = kv::Extend();  // a hash of any size has a version
+  write->client.Execute(std::move(get), [write](kv::Result& result) {
+    if (!result.ok()) return write->reply(Failure(result));
+    WriteFor(result.version, write);
+  });
 }
 
 }  // namespace

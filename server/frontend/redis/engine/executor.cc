@@ -472,6 +472,7 @@ void Executor::Commit(BatchPtr batch) {
                  {.deadline = state.RequestDeadline(backend_->MonotonicTime()),
                   .needs_results = state.workspace->has_deferred(),
                   .needs_outcome = pops,
+                  .may_meet_roots = options_.HasCollections(),
                   .extension = extension},
                  [this, batch = std::move(batch), key = std::move(first_key)](
                      TransactionOutcome outcome) mutable {

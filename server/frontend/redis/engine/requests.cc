@@ -182,7 +182,9 @@ void RunTransaction(Backend* backend, const Identity& identity,
   std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
   if (!extension && CanGoAlone(transaction, options.needs_results)) {
     kv::Request request{std::move(steps.front())};
-    if (request.key.size() > kv::kMaxKeyBytes) request.extension = kv::Extend();
+    if (request.IsRead() || request.key.size() > kv::kMaxKeyBytes) {
+      request.extension = kv::Extend();
+    }
     if (request.action == kv::Action::kPut) {
       request.options.Set(kv::Option::kBlind);
     }
@@ -193,8 +195,10 @@ void RunTransaction(Backend* backend, const Identity& identity,
         });
   }
   absl::StatusOr<kv::Request> request =
-      extension ? kv::TransactionRequest(transaction, kv::Extend(*extension))
-                : kv::RequestExtendedAsNeeded(transaction);
+      extension || options.may_meet_roots || !transaction.Writes()
+          ? kv::TransactionRequest(
+                transaction, kv::Extend(extension.value_or(kv::Extension())))
+          : kv::RequestExtendedAsNeeded(transaction);
   if (!request.ok()) {
     return backend->Post(
         [done = std::move(done), status = request.status()]() mutable {

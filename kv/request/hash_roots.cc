@@ -1,0 +1,26 @@
+#include "kv/request/hash_roots.h"
+
+#include "kv/request/transaction.h"
+
+namespace kv739::kv {
+
+void HideHashRoots(bool of_read, Result* result) {
+  bool has_root = false;
+  const auto hide = [&has_root](Item& item) {
+    if (item.type != ValueType::kLargeHash) return;
+    has_root = true;
+    item.value.clear();
+    item.type = ValueType::kHash;
+  };
+  hide(*result);
+  if (result->transaction != nullptr) {
+    for (StepResult& step : result->transaction->results) hide(step);
+  }
+  if (!has_root || !of_read) return;
+  result->code = Code::kValueTooLarge;
+  result->message = kHashIsNoValue;
+  result->item() = {};
+  result->transaction = nullptr;
+}
+
+}  // namespace kv739::kv
