@@ -472,6 +472,7 @@ void Executor::Commit(BatchPtr batch) {
                  {.deadline = state.RequestDeadline(backend_->MonotonicTime()),
                   .needs_results = state.workspace->has_deferred(),
                   .needs_outcome = pops,
+                  .may_meet_roots = options_.HasCollections(),
                   .extension = extension},
                  [this, batch = std::move(batch), key = std::move(first_key)](
                      TransactionOutcome outcome) mutable {
@@ -579,7 +580,10 @@ void Executor::GiveUp(BatchPtr batch, const kv::Result& failure) {
       std::max(batch->deadline(), backend_->MonotonicTime());
   absl::flat_hash_set<const JobOwner*> failed;
   for (const Job& job : batch->current()) {
-    if (unknown || job.deadline <= expired) failed.insert(job.owner.get());
+    if (!unknown && job.deadline > expired) continue;
+    if (failed.insert(job.owner.get()).second && unknown) {
+      job.owner->OnUnknown(failure);
+    }
   }
   std::vector<std::shared_ptr<JobOwner>> owners;
   std::vector<Job> remaining;
