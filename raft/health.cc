@@ -14,7 +14,7 @@ namespace kv739::raft {
 // choice of a new leader all use this.
 bool Core::Counts(const Progress& peer) const {
   if (now_ - peer.last_heard() >= options_.election_timeout_ticks) return false;
-  if (KV739_PLANTED(H7_member_counts_by_answering)) return true;
+  if (KV739_PLANTED(I3_member_counts_by_answering)) return true;
   return peer.state() != Progress::State::kSnapshot &&
          peer.match() >= std::get<Leader>(role_).commits.front().second;
 }
@@ -22,6 +22,7 @@ bool Core::Counts(const Progress& peer) const {
 // The timers pause instead of starting again, so that a leader that has really
 // stepped down is missed even if its server keeps the connection busy.
 void Core::PeerDelayed(NodeId peer, uint32_t ticks) {
+  if (KV739_PLANTED(I4_silence_is_taken_for_loss)) return;
   if (auto* leader = std::get_if<Leader>(&role_)) {
     if (Progress* known = leader->Find(peer)) {
       known->Heard(std::min(now_, known->last_heard() + ticks));

@@ -243,7 +243,7 @@ void Core::TickLeader() {
   SendHeartbeats();
   for (Progress& peer : leader.peers) {
     // Silence is not loss: entries may still be queued on a slow connection.
-    if (KV739_PLANTED(H8_silence_is_taken_for_loss) &&
+    if (KV739_PLANTED(I4_silence_is_taken_for_loss) &&
         now_ - peer.last_heard() >= options_.election_timeout_ticks &&
         peer.state() == Progress::State::kReplicate) {
       peer.BecomeProbe();

@@ -99,7 +99,7 @@ bool ServerHealth::HasTrouble() const {
 }
 
 bool ServerHealth::IsObstacle(const std::vector<raft::NodeId>& voters) {
-  if (KV739_PLANTED(H9_obstacle_keeps_leading)) return false;
+  if (KV739_PLANTED(I5_obstacle_keeps_leading)) return false;
   {
     const std::lock_guard lock(mutex_);
     const auto others = std::ssize(voters) - std::ranges::count(voters, self_);

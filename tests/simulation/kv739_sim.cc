@@ -77,6 +77,8 @@ constexpr RareEvent kRareEvents[] = {
     {"removals undone", &Result::removals_undone},
     {"leaders of group 0 deposed", &Result::deposed},
     {"zones lost", &Result::zone_losses},
+    {"calls of clones rejected", &Result::copies_rejected},
+    {"backlogs on limited links", &Result::backlogs},
     {"application requests", &Result::answered},
     {"unanswered application requests", &Result::unanswered},
     {"transactions in one group", &Result::local_transactions},

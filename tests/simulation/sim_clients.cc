@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/cluster/cluster_identity.h"
 #include "kv/request/transaction.h"
 #include "tests/simulation/sim_keys.h"
 #include "tests/simulation/sim_net.h"
@@ -182,6 +183,7 @@ void SimClient::Crash() {
   }
   workers_.clear();
   open_.clear();
+  greeted_.clear();
   DropEngine();
   under_way_ = 0;
   ticking_ = false;
@@ -430,10 +432,16 @@ void SimClient::Pump() {
   pumping_ = true;
   while (engine_ != nullptr) {
     client::Effects effects = engine_->TakeEffects();
-    if (effects.done.empty() && effects.send.empty() && !effects.fetch_map) {
+    if (effects.done.empty() && effects.send.empty() &&
+        effects.connect.empty() && effects.disconnect.empty() &&
+        !effects.fetch_map) {
       break;
     }
+    for (client::NodeIndex node : effects.disconnect) greeted_.erase(node);
     for (client::NodeIndex node : effects.send) SendTo(node);
+    for (client::NodeIndex node : effects.connect) {
+      if (!Connect(node)) After(kMillisecond, [this, node] { Broken(node); });
+    }
     if (effects.fetch_map) FetchMap(*effects.fetch_map);
     for (const auto& operation : effects.done) operation->Finished();
   }
@@ -457,20 +465,60 @@ SimServer* SimClient::ServerOf(client::NodeIndex node) {
 
 void SimClient::Broken(client::NodeIndex node) {
   open_.erase(node);
+  greeted_.erase(node);
   engine_->OnBroken(node, "connection lost", Now());
   Pump();
+}
+
+std::shared_ptr<const kv::ClusterMap> SimClient::StrangerAt(
+    const SimServer& server) {
+  SimNet& net = world_->net();
+  // A new client believes a stranger unless other servers outvote it.
+  const bool outvoted =
+      std::ranges::all_of(world_->servers(), [&](const auto& other) {
+        return other.get() == &server || other->later() ||
+               (other->running() &&
+                net.CanOpen(net.client(number_), other->index()));
+      });
+  return engine_->router().cluster() || outvoted
+             ? net.StrangerAt(server.index())
+             : nullptr;
+}
+
+bool SimClient::Connect(client::NodeIndex node) {
+  SimServer* const server = ServerOf(node);
+  if (server == nullptr) return false;
+  const auto stranger = StrangerAt(*server);
+  if (stranger == nullptr && !server->running()) return false;
+  const uint64_t process =
+      stranger != nullptr ? stranger->generation : server->life();
+  if (greeted_[node] == process) return true;
+  SimNet& net = world_->net();
+  if (!net.CanOpen(net.client(number_), server->index())) return false;
+  greeted_[node] = process;
+  engine_->OnHello(
+      node,
+      kv::IdentityOf(stranger != nullptr ? *stranger : *server->maps()->Get()),
+      Now());
+  return true;
 }
 
 void SimClient::SendTo(client::NodeIndex node) {
   SimServer* const server = ServerOf(node);
   SimNet& net = world_->net();
+  const bool connected = Connect(node);
+  if (!connected && server != nullptr && server->running() &&
+      !net.blocked(net.client(number_), server->index())) {
+    return After(kMillisecond, [this, node] { Broken(node); });
+  }
   while (true) {
     const std::vector<client::Outgoing> batch = engine_->TakeBatch(node);
     if (batch.empty()) return;
     open_.insert(node);
-    // The server's hello.
-    if (world_->earlier() != nullptr && server != nullptr && server->running())
-      engine_->OnGeneration(server->maps()->Get()->generation, Now());
+    if (connected && StrangerAt(*server) != nullptr) {
+      return world_->checks().Fail(absl::StrCat(
+          "P41 client ", number_, " sends a request to a stranger"));
+    }
     std::vector<server::Operation> operations;
     uint64_t bytes = 0;
     for (const client::Outgoing& out : batch) {
@@ -594,6 +642,8 @@ void SimClient::FetchMap(client::NodeIndex node) {
               std::shared_ptr<const kv::ClusterMap> map;
               if (server->running() && !server->paused()) {
                 map = server->maps()->Get();
+              } else if (life == life_) {
+                map = StrangerAt(*server);
               }
               SimNet& back = world_->net();
               back.Carry(server->index(), back.client(number_), 2000,

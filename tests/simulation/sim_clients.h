@@ -95,6 +95,10 @@ class SimClient {
   void DrawWrite(test::Operation* operation, kv::Request* request);
   void Remember(const test::Operation& operation);
   void Pump();
+  // Tells the engine of the hello on a new connection. False if there is none.
+  bool Connect(client::NodeIndex node);
+  // Null if this client meets none at the server's address.
+  std::shared_ptr<const kv::ClusterMap> StrangerAt(const SimServer& server);
   void SendTo(client::NodeIndex node);
   void FetchMap(client::NodeIndex node);
   void Broken(client::NodeIndex node);
@@ -109,7 +113,9 @@ class SimClient {
   client::Instant began_ = 1'000'000;
   std::unique_ptr<client::Engine> engine_;
   std::vector<Worker> workers_;
-  std::set<client::NodeIndex> open_;                          // streams
+  std::set<client::NodeIndex> open_;  // streams
+  // Who has greeted: the life of the server, or a stranger's generation.
+  std::map<client::NodeIndex, uint64_t> greeted_;
   std::map<uint64_t, std::shared_ptr<ForeignCall>> foreign_;  // in flight
   uint64_t foreign_calls_ = 0;
   uint64_t life_ = 0;

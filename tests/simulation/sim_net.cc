@@ -37,6 +37,7 @@ SimNet::SimNet(World* world, int servers, int clients)
       endpoints_(servers + clients),
       random_(world->random().Next()),
       links_(static_cast<size_t>(endpoints_ * endpoints_)),
+      addresses_(static_cast<size_t>(servers)),
       connections_(static_cast<size_t>(servers * servers)),
       neighbors_(static_cast<size_t>(servers)) {}
 
@@ -48,13 +49,14 @@ std::optional<uint64_t> SimNet::Arrival(int from, int to, uint64_t bytes) {
   const Profile& p = world_->profile();
   Link& link = LinkOf(from, to);
   uint64_t leaves = world_->now();
-  if (p.bytes_per_s > 0 && !calm_) {
+  const uint64_t rate = link.bytes_per_s > 0 ? link.bytes_per_s : p.bytes_per_s;
+  if (rate > 0 && !calm_) {
     leaves = std::max(leaves, link.free);
     const uint64_t waiting = leaves - world_->now();
-    if (waiting / kMicrosecond * p.bytes_per_s / 1'000'000 > kMaxQueueBytes) {
+    if (waiting / kMicrosecond * rate / 1'000'000 > kMaxQueueBytes) {
       return std::nullopt;
     }
-    link.free = leaves + bytes * kSecond / p.bytes_per_s;
+    link.free = leaves + bytes * kSecond / rate;
     leaves = link.free;
   }
   return leaves + link.slow +
@@ -76,9 +78,15 @@ void SimNet::Send(int from, raft::NodeId to, PeerBatch batch) {
   if (receiver == nullptr || receiver->index() == from) return;
   const int other = receiver->index();
   Connection& connection = ConnectionOf(from, other);
-  if (!connection.up) return;
+  if (connection.copy == other) return AnswerAsCopy(other, from, batch);
   const Profile& p = world_->profile();
-  if (blocked(from, other) || (!calm_ && random_.Chance(p.loss, 1000))) return;
+  Link& link = LinkOf(from, other);
+  if (!connection.up || connection.copy == from || blocked(from, other) ||
+      (!calm_ && random_.Chance(p.loss, 1000))) {
+    return link.sent.clear();
+  }
+  if (p.has(Fault::kLimitedLink) && p.faults.count() == 1)
+    CheckSentOnce(from, other, batch);
   const int copies = !calm_ && random_.Chance(p.duplicate, 1000) ? 2 : 1;
   const raft::NodeId self = world_->servers()[from]->id();
   const uint64_t bytes = batch.bytes();
@@ -86,8 +94,7 @@ void SimNet::Send(int from, raft::NodeId to, PeerBatch batch) {
   if (p.has(Fault::kLateMail) && !calm_) RepeatLate(from, other, batch);
   for (int i = 0; i < copies; ++i) {
     auto at = Arrival(from, other, bytes);
-    if (!at) return;
-    Link& link = LinkOf(from, other);
+    if (!at) return link.sent.clear();
     if (!p.has(Fault::kReorder)) at = std::max(*at, link.last + 1);
     link.last = std::max(link.last, *at);
     PeerBatch copy = i + 1 < copies ? batch : std::move(batch);
@@ -136,6 +143,11 @@ void SimNet::Arrive(int from, int to, raft::NodeId sender,
   // What an old server knows of others is nothing to it.
   const bool learns = known_level != batch.level && server.feature_level() > 0;
   known_level = batch.level;
+  for (const server::GroupMessage& m : batch.messages) {
+    const auto* answer = std::get_if<raft::AppendEntriesResponse>(&m.message);
+    if (answer != nullptr && !answer->success)
+      LinkOf(to, from).sent.erase(m.group);
+  }
   server.Deliver([host = server.host(), sender, news, learns,
                   batch = std::move(batch)]() mutable {
     if (learns) host->OnPeerLevel(sender, batch.level);
@@ -155,6 +167,7 @@ bool SimNet::Connected(int from, raft::NodeId to) {
 }
 
 void SimNet::ServerUp(int server) {
+  addresses_[server].stranger = nullptr;
   for (int other = 0; other < servers_; ++other) {
     if (other != server) TryLater(server, other);
   }
@@ -233,7 +246,7 @@ void SimNet::Try(int a, int b) {
   auto dials = [this](SimServer& from, SimServer& to) {
     const kv::NodeInfo* node = from.maps()->Get()->FindNode(to.id());
     return node != nullptr && node->state != kv::NodeState::kLeft &&
-           Wants(from.index(), to.index());
+           Wants(from.index(), to.index()) && CanOpen(from.index(), to.index());
   };
   auto accepts = [](SimServer& server, SimServer& peer) {
     return server.directory()
@@ -291,6 +304,9 @@ void SimNet::Lose(int a, int b) {
   Connection& connection = ConnectionOf(a, b);
   if (!connection.up) return;
   connection.up = false;
+  connection.copy = -1;
+  LinkOf(a, b).sent.clear();
+  LinkOf(b, a).sent.clear();
   ++connection.number;
   world_->journal().Note("disconnected", a, b);
   for (const auto& [self, peer] : {std::pair(a, b), std::pair(b, a)}) {

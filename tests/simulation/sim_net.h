@@ -10,10 +10,12 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "kv/cluster/cluster_map.h"
 #include "raft/types.h"
 #include "server/peer/transport.h"
 #include "tests/simulation/world_queue.h"
@@ -56,20 +58,44 @@ class SimNet {
   // message is lost.
   bool Carry(int from, int to, uint64_t bytes, Task task);
   bool blocked(int from, int to) const { return LinkOf(from, to).blocks > 0; }
+  // Whether a new connection would get through.
+  bool CanOpen(int from, int to) const {
+    return !CutOff(from, to) && (calm_ || addresses_[to].refusals == 0);
+  }
+  // The map of another cluster's server at that address; null: there is none.
+  std::shared_ptr<const kv::ClusterMap> StrangerAt(int server) const;
 
   // ---- faults ----
   // Counted: as many Block(false) as Block(true).
   void Block(int from, int to, bool block);
   void Slow(int from, int to, uint64_t nanos) { LinkOf(from, to).slow = nanos; }
   void Break(int a, int b);
+  // A stranger has the address of a server that is down, until that is back.
+  void Occupy(int server, std::shared_ptr<const kv::ClusterMap> stranger) {
+    addresses_[server].stranger = std::move(stranger);
+  }
+  // New connections fail, and open ones work. Counted, like Block().
+  void Refuse(int server, bool refuse) {
+    addresses_[server].refusals += refuse ? 1 : -1;
+  }
+  void Limit(int from, int to, uint64_t bytes_per_s, uint64_t nanos);
+  // A clone of the server `original` calls `peer` from another host.
+  void CallAsCopy(int original, int peer);
   void EndFaults();
 
  private:
   struct Link {
     int blocks = 0;
-    uint64_t slow = 0;  // more delay
-    uint64_t last = 0;  // when the newest message arrives
-    uint64_t free = 0;  // when the wire is free
+    uint64_t slow = 0;         // more delay
+    uint64_t last = 0;         // when the newest message arrives
+    uint64_t free = 0;         // when the wire is free
+    uint64_t bytes_per_s = 0;  // in the place of the profile's limit
+    // The last entry sent, by group. A loss or a rejection erases it.
+    std::map<raft::GroupId, raft::LogPosition> sent;
+  };
+  struct Address {
+    int refusals = 0;
+    std::shared_ptr<const kv::ClusterMap> stranger;
   };
   struct Connection {
     bool up = false;
@@ -79,6 +105,7 @@ class SimNet {
     uint32_t known_level[2] = {0, 0};
     uint64_t broke_at = 0;
     int opener = 0;
+    int copy = -1;  // the server whose clone has taken its end
   };
 
   Link& LinkOf(int from, int to) { return links_[from * endpoints_ + to]; }
@@ -100,12 +127,17 @@ class SimNet {
   // lose it and keep the connection, so it is repeated until a batch arrives.
   void Announce(int from, int to);
   void Lose(int a, int b);
+  // In sim_net_faults.cc.
+  void WatchBacklog(int from, int to, uint64_t until);
+  void CheckSentOnce(int from, int to, const PeerBatch& batch);
+  void AnswerAsCopy(int copy, int peer, const PeerBatch& batch);
 
   World* const world_;
   const int servers_;
   const int endpoints_;
   sim::SimRandom random_;
   std::vector<Link> links_;
+  std::vector<Address> addresses_;       // by server
   std::vector<Connection> connections_;  // by lower, then higher server
   std::vector<std::optional<std::vector<raft::NodeId>>>
       neighbors_;  // by server

@@ -35,10 +35,24 @@ void SimServer::Transport::Send(raft::NodeId to,
 void SimServer::Transport::SendToNode(raft::NodeId to,
                                       server::NodeMessage message) {
   if (server_->doomed_) return;
+  if (message.kind == server::NodeMessage::Kind::kObstacle)
+    server_->world_->health().OnObstacle(*server_);
   PeerBatch batch;
   batch.of_node = std::move(message);
   batch.epoch = epoch_;
   server_->outbox_.emplace_back(to, std::move(batch));
+}
+
+void SimServer::Transport::Probe(raft::NodeId peer, ProbeDone done) {
+  const SimServer* const target = server_->world_->FindServer(peer);
+  const bool found =
+      target != nullptr && target->running() &&
+      server_->world_->net().CanOpen(server_->index_, target->index());
+  server_->After(found ? kMillisecond : 2 * kSecond,
+                 [found, done = std::move(done)]() mutable {
+                   done(found ? absl::OkStatus()
+                              : absl::UnavailableError("no connection"));
+                 });
 }
 
 void SimServer::Jobs::RunNext() {
@@ -330,6 +344,8 @@ void SimServer::Tick() {
     if (++process_->ticks % kTicksPerSeek == 0) {
       world_->net().SeekMap(index_, process_->ticks / kTicksPerSeek);
     }
+    if (process_->ticks % Health::kTicksPerCheck == 0)
+      world_->health().CheckCounting(this, &process_->commits);
     process_->host->ForEachReplica([this](const server::Replica& replica) {
       world_->result().rests += replica.core().quiet() && replica.Rests();
       world_->budgets().CheckFeed(replica, *process_->monitor);

@@ -30,6 +30,7 @@ class SimServer::Transport : public server::Transport {
     server_->world_->net().SetNeighbors(server_->index_, std::move(peers));
   }
   void SetMapEpoch(uint64_t epoch) override { epoch_ = epoch; }
+  void Probe(raft::NodeId peer, ProbeDone done) override;
 
  private:
   SimServer* const server_;

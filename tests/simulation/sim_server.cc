@@ -498,7 +498,7 @@ uint64_t SimServer::WriteNanos() {
   const uint64_t nanos = world_->random().Between(200, 3'000) * kMicrosecond;
   const uint64_t stalled =
       stalled_until_ > world_->now() ? stalled_until_ - world_->now() : 0;
-  return std::max(nanos, stalled);
+  return std::max(nanos + (world_->calm() ? 0 : slow_sync_nanos_), stalled);
 }
 
 }  // namespace kv739::world

@@ -31,6 +31,7 @@
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_shadow.h"
 #include "tests/simulation/sim_store.h"
+#include "tests/simulation/world_health.h"
 #include "tests/simulation/world_queue.h"
 #include "tests/support/fake_file_system.h"
 
@@ -143,6 +144,7 @@ class SimServer {
   void FailWrite();
   void FailReads(uint64_t nanos);
   void StallDisk(uint64_t nanos);
+  void SlowSyncs(uint64_t extra_nanos) { slow_sync_nanos_ = extra_nanos; }
   void StallStore(uint64_t nanos);
   void FillDisk(uint64_t nanos, bool really);
   bool FlipBit();
@@ -203,6 +205,7 @@ class SimServer {
     uint64_t ticks = 0;
     uint64_t epoch = 0;  // last seen
     std::map<raft::GroupId, SeenReplica> seen;
+    Health::Commits commits;
   };
   struct Reply {
     AnswerTo to;
@@ -268,6 +271,7 @@ class SimServer {
   bool injected_ = false;  // a failure of its disk, since it started
   bool full_ = false;
   uint64_t stalled_until_ = 0;
+  uint64_t slow_sync_nanos_ = 0;
   uint64_t unreadable_until_ = 0;
   bool sync_fails_ = false;  // the next one
 

@@ -143,6 +143,8 @@ World::~World() {
   servers_.clear();
 }
 
+Health& World::health() { return faults_->health(); }
+
 SimServer* World::FindServer(raft::NodeId id) {
   for (const auto& server : servers_) {
     if (server->has_identity() && server->id() == id) return server.get();

@@ -41,6 +41,7 @@ class SimNet;
 class SimServer;
 class SnapshotStreams;
 class FaultMaker;
+class Health;
 class Workload;
 
 struct Result {
@@ -81,6 +82,9 @@ struct Result {
   uint64_t removals_undone = 0;
   uint64_t zone_losses = 0;
   uint64_t zone_losses_checked = 0;  // groups that had to serve during one
+  uint64_t copies_rejected = 0;      // calls of cloned machines
+  uint64_t backlogs = 0;             // heartbeat intervals of limited links
+  uint64_t obstacles_checked = 0;    // leaders that had to hand over
   // Of the applications.
   uint64_t answered = 0;
   uint64_t unanswered = 0;
@@ -153,6 +157,7 @@ class World {
   void EnlargeDisk(int server) { profile_.small_disks.erase(server); }
   sim::SimRandom& random() { return random_; }
   SimNet& net() { return *net_; }
+  Health& health();
   SnapshotStreams& streams() { return *streams_; }
   Result& result() { return result_; }
   bool calm() const { return calm_; }

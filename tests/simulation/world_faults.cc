@@ -25,6 +25,7 @@ void FaultMaker::Start() {
   if (p.has(Fault::kLostServers)) lost_.Start();
   if (p.has(Fault::kSmallDisks)) small_disks_.Start();
   if (p.has(Fault::kElections)) elections_.Start();
+  health_.Start();
 }
 
 void FaultMaker::Stop() {
@@ -126,6 +127,12 @@ void FaultMaker::Make(Fault fault) {
       return world_->applications()->strikes().Shuttle();
     case Fault::kYears:
       return world_->applications()->strikes().JumpYears();
+    case Fault::kReusedAddress:
+    case Fault::kClonedDirectory:
+    case Fault::kRefusedConnections:
+    case Fault::kLimitedLink:
+    case Fault::kSlowSyncs:
+      return health_.Make(fault);
     case Fault::kClientCrash:
       return world_->clients()[random_.Below(world_->clients().size())]
           ->Crash();

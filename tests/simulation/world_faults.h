@@ -10,6 +10,7 @@
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world_elections.h"
 #include "tests/simulation/world_growth.h"
+#include "tests/simulation/world_health.h"
 #include "tests/simulation/world_heavy_writer.h"
 #include "tests/simulation/world_losses.h"
 #include "tests/simulation/world_lost_servers.h"
@@ -37,7 +38,8 @@ class FaultMaker {
         elections_(world, seed + 4),
         heavy_writer_(world),
         removals_(world, seed + 5),
-        zones_(world, seed + 6) {}
+        zones_(world, seed + 6),
+        health_(world, seed + 7) {}
   void Start();
   // No new faults from now on, except for elections and heavy writes.
   void Stop();
@@ -50,6 +52,7 @@ class FaultMaker {
   std::string Unfinished(const kv::ClusterMap& map);
   const LostServers& lost() const { return lost_; }
   Elections& elections() { return elections_; }
+  Health& health() { return health_; }
 
  private:
   void Later(Fault fault);
@@ -86,6 +89,7 @@ class FaultMaker {
   HeavyWriter heavy_writer_;
   Removals removals_;
   Zones zones_;
+  Health health_;
   bool stopped_ = false;
 };
 

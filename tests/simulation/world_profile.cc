@@ -97,6 +97,11 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"wrong-dates", 30, 0},
     {"put-back", 70, 0},
     {"queues", 30, 0},
+    {"reused-address", 15, 6'000},
+    {"cloned-directory", 10, 8'000},
+    {"refused-connections", 12, 6'000},
+    {"limited-link", 12, 6'000},
+    {"slow-syncs", 12, 6'000},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -112,6 +117,7 @@ constexpr uint64_t kWorkloadStream = 0x3071d;
 constexpr uint64_t kZoneStream = 0x20e5;
 constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
+constexpr uint64_t kHealthStream = 0x4ea174;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -137,6 +143,9 @@ void KeepGentle(Profile* p) {
         Fault::kSmallDisks, Fault::kElections,    Fault::kHeavyWrites,
         Fault::kZones,      Fault::kApplications, Fault::kLargeValues,
         Fault::kWriteBuffer},
+       p);
+  Drop({Fault::kReusedAddress, Fault::kRefusedConnections, Fault::kLimitedLink,
+        Fault::kSlowSyncs},
        p);
 }
 
@@ -387,16 +396,18 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom ranges(sim::SimRandom(options.seed + kRangeStream).Next());
   sim::SimRandom workloads(
       sim::SimRandom(options.seed + kWorkloadStream).Next());
+  sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
-    sim::SimRandom& source = i > static_cast<size_t>(Fault::kRanges) ? workloads
-                             : i == static_cast<size_t>(Fault::kZones)  ? zones
-                             : i == static_cast<size_t>(Fault::kRanges) ? ranges
-                             : i >= static_cast<size_t>(Fault::kBackups)
-                                 ? backups
-                             : i >= kApplicationKinds ? applications
-                             : i >= static_cast<size_t>(Fault::kGrowth) ? growth
-                             : i < kLateKinds                           ? random
-                                                                        : late;
+    sim::SimRandom& source =
+        i > static_cast<size_t>(Fault::kQueues)     ? health
+        : i > static_cast<size_t>(Fault::kRanges)   ? workloads
+        : i == static_cast<size_t>(Fault::kZones)   ? zones
+        : i == static_cast<size_t>(Fault::kRanges)  ? ranges
+        : i >= static_cast<size_t>(Fault::kBackups) ? backups
+        : i >= kApplicationKinds                    ? applications
+        : i >= static_cast<size_t>(Fault::kGrowth)  ? growth
+        : i < kLateKinds                            ? random
+                                                    : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
     p.faults[i] = (drawn && !calm && !options.without[i]) || options.with[i];
     p.every_ms[i] =

@@ -109,6 +109,12 @@ enum class Fault : uint8_t {
   kWrongDates,  // on the backup's host
   kPutBack,     // see world_put_back.h
   kQueues,      // for the applications; see world_queues.h
+  // see world_health.h
+  kReusedAddress,
+  kClonedDirectory,
+  kRefusedConnections,
+  kLimitedLink,
+  kSlowSyncs,
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

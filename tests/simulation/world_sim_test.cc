@@ -69,6 +69,25 @@ TEST_F(WorldTest, AnythingGoesWrong) {
   }
 }
 
+// Each fault of world_health.h is alone, so that all its checks apply.
+TEST_F(WorldTest, StrangersAndObstacles) {
+  Result all;
+  for (const Fault fault :
+       {Fault::kReusedAddress, Fault::kClonedDirectory,
+        Fault::kRefusedConnections, Fault::kLimitedLink, Fault::kSlowSyncs}) {
+    Options options{.seed = 3, .seconds = 40};
+    options.without.set();
+    options.with.set(static_cast<size_t>(fault));
+    const Result result = Run(options);
+    all.copies_rejected += result.copies_rejected;
+    all.backlogs += result.backlogs;
+    all.obstacles_checked += result.obstacles_checked;
+  }
+  EXPECT_GT(all.copies_rejected, 0u);
+  EXPECT_GT(all.backlogs, 0u);
+  EXPECT_EQ(all.obstacles_checked, 2u);
+}
+
 // A write that a move releases starts to wait for an intent. That changes the
 // replica's list of interceptors while it is being visited.
 TEST_F(WorldTest, AReleasedWriteMayWaitForATransaction) {

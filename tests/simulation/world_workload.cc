@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/unknown_write.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_applications.h"
@@ -47,6 +48,17 @@ void Workload::Think(uint64_t most_ms, Task task) {
 
 void Workload::Execute(SimClient* client, kv::Request request,
                        uint64_t timeout_nanos, Done done) {
+  // It settles an unknown write (kv/request/unknown_write.h), and changes no
+  // key.
+  if (request.session != 0 &&
+      request.key == kv::UnknownWrite().Settlement().key) {
+    return client->Execute(
+        std::move(request), nullptr,
+        [done = std::move(done)](kv::Result result) {
+          done({}, std::move(result));
+        },
+        timeout_nanos);
+  }
   model().AddPagesOf(request);
   const Model::CallPointer call = model().Begin(request);
   // A read that reserves does not confirm the leadership.

@@ -118,17 +118,18 @@ TEST(EngineMapTest, FollowsMostServersToANewGenerationAndNeverReturns) {
   Instant now = 0;
 
   // One server may be a leftover, whatever its epoch.
-  EXPECT_TRUE(engine.OnGeneration(33, now));
+  engine.OnHello(0, kv::IdentityOf(GenerationMap(33, 500)), now);
   ServeMaps(engine,
             {GenerationMap(33, 500), earlier, earlier, earlier, earlier}, &now);
   EXPECT_EQ(engine.router().map(), earlier);
   EXPECT_FALSE(engine.HasTimers()) << "the polling ends";
 
-  EXPECT_TRUE(engine.OnGeneration(22, now));
+  engine.OnHello(1, kv::IdentityOf(later), now);
   ServeMaps(engine, {earlier, later, later, earlier, later}, &now);
   EXPECT_EQ(engine.router().map(), later);
 
-  EXPECT_FALSE(engine.OnGeneration(11, now));
+  engine.OnHello(0, kv::IdentityOf(earlier), now);
+  EXPECT_FALSE(engine.Admits(0));
   for (NodeIndex node = 0; node < 5; ++node) {
     engine.LearnMap(earlier, engine.router().AddressOf(node));
   }
@@ -144,7 +145,7 @@ TEST(EngineMapTest, FollowsANewGenerationAtTheAddressesOfRemovedServers) {
   engine.LearnMap(earlier);
   ASSERT_EQ(engine.router().map(), earlier);
   for (Instant now = 0; now < 20 * kMapPause; now += kMapPause) {
-    engine.OnGeneration(22, now);
+    engine.OnHello(2, kv::IdentityOf(later), now);
     const auto node = engine.TakeEffects().fetch_map;
     if (!node) continue;
     const auto address = kv::Address::Parse(engine.router().AddressOf(*node));
