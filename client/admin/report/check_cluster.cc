@@ -2,22 +2,78 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "client/admin/report/status_model.h"
 #include "client/admin/steady_time.h"
 
 namespace kv739::admin {
+namespace {
+
+// How long a group may be without a leader before that is a finding.
+constexpr absl::Duration kElectionTime = absl::Seconds(5);
+constexpr absl::Duration kBetweenAttempts = absl::Milliseconds(100);
+
+using CheckedGroups = std::map<uint64_t, CheckedGroupView>;
+
+// Checks the groups in `due`, and leaves those there that lacked a leader or
+// lost it meanwhile.
+void CheckOnce(ClusterClient* client, const ClusterAnswers& answers,
+               const ClusterView& cluster, const CallOptions& options,
+               std::set<uint64_t>* due, CheckedGroups* checked) {
+  std::map<std::string, v1::CheckRequest> led;
+  for (const GroupView& g : cluster.groups) {
+    if (!due->contains(g.id)) continue;
+    if (g.leader.empty()) {
+      (*checked)[g.id] = {g.id, "", "no leader", {}};
+    } else {
+      led[g.leader].add_groups(g.id);
+    }
+  }
+  std::map<std::string, v1::CheckResponse> responses;
+  std::vector<Rpc> calls;
+  calls.reserve(led.size());
+  for (const auto& [leader, request] : led) {
+    calls.push_back({leader, &request, &responses[leader]});
+  }
+  client->CallAll(&calls, options);
+  for (const Rpc& call : calls) {
+    const bool lost_leader = absl::IsUnavailable(call.status) ||
+                             absl::IsFailedPrecondition(call.status) ||
+                             absl::IsNotFound(call.status);
+    for (const uint64_t id : led[call.address].groups()) {
+      if (!lost_leader) due->erase(id);
+      (*checked)[id] =
+          call.status.ok()
+              ? BuildCheckedGroup(id, call.address, responses[call.address],
+                                  *answers.map)
+              : CheckedGroupView{id,
+                                 call.address,
+                                 std::string(call.status.message()),
+                                 {},
+                                 IsDenial(call.status),
+                                 lost_leader};
+    }
+  }
+}
+
+}  // namespace
 
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
                                        absl::Duration timeout,
                                        const std::string* requester) {
   const absl::Time end = SteadyNow() + timeout;
-  const ClusterAnswers answers = client->Ask(std::min(kPerServer, timeout / 4));
-  const ClusterView cluster = BuildView(answers, client->file());
+  const absl::Duration per_server = std::min(kPerServer, timeout / 4);
+  ClusterAnswers answers = client->Ask(per_server);
+  ClusterView cluster = BuildView(answers, client->file());
   if (cluster.groups.empty()) {
     return absl::UnavailableError(cluster.problems.empty()
                                       ? "no server returned the cluster map"
@@ -31,42 +87,30 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                      absl::StrAppend(out, g.id);
                                    })));
   }
-  std::map<std::string, v1::CheckRequest> led;
-  CheckView view;
+  std::set<uint64_t> due;
   for (const GroupView& g : cluster.groups) {
-    if (group.has_value() && g.id != *group) continue;
-    if (g.leader.empty()) {
-      view.groups.push_back({g.id, "", "no leader", {}});
-    } else {
-      led[g.leader].add_groups(g.id);
+    if (group.value_or(g.id) == g.id) due.insert(g.id);
+  }
+  CheckedGroups checked;
+  for (absl::Duration waited;;) {
+    const absl::Duration left =
+        absl::Ceil(end - SteadyNow(), absl::Milliseconds(100));
+    CheckOnce(client, answers, cluster,
+              {.timeout = left, .requester = requester}, &due, &checked);
+    const absl::Time failed = SteadyNow();
+    if (absl::c_any_of(due,
+                       [&](uint64_t id) { return checked[id].interrupted; })) {
+      waited = absl::ZeroDuration();
     }
+    if (due.empty() || waited >= kElectionTime || end - failed < 3 * per_server)
+      break;
+    absl::SleepFor(kBetweenAttempts);
+    answers = client->Ask(per_server);
+    cluster = BuildView(answers, client->file());
+    waited += SteadyNow() - failed;
   }
-  std::map<std::string, v1::CheckResponse> responses;
-  std::vector<Rpc> calls;
-  calls.reserve(led.size());
-  for (const auto& [leader, request] : led) {
-    calls.push_back({leader, &request, &responses[leader]});
-  }
-  client->CallAll(&calls, {.timeout = absl::Ceil(end - SteadyNow(),
-                                                 absl::Milliseconds(100)),
-                           .requester = requester});
-  for (const Rpc& call : calls) {
-    for (const uint64_t id : led[call.address].groups()) {
-      view.groups.push_back(
-          call.status.ok()
-              ? BuildCheckedGroup(id, call.address, responses[call.address],
-                                  *answers.map)
-              : CheckedGroupView{id,
-                                 call.address,
-                                 std::string(call.status.message()),
-                                 {},
-                                 IsDenial(call.status)});
-    }
-  }
-  std::sort(view.groups.begin(), view.groups.end(),
-            [](const CheckedGroupView& a, const CheckedGroupView& b) {
-              return a.id < b.id;
-            });
+  CheckView view;
+  for (auto& [id, one] : checked) view.groups.push_back(std::move(one));
   return view;
 }
 

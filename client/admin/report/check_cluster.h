@@ -14,7 +14,8 @@
 namespace kv739::admin {
 
 // Blocks for `timeout` at most. Of one group, or of all; a group that could not
-// be compared says why. `requester`: the caller on whose behalf a server asks.
+// be compared says why. A group is checked again if its leader changes.
+// `requester`: the caller on whose behalf a server asks.
 //   UNAVAILABLE  no server knows the cluster map
 //   NOT_FOUND    there is no such group; names those that there are
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,

@@ -26,7 +26,8 @@ struct CheckedGroupView {
   std::string leader;   // who compared; "" when there is none
   std::string problem;  // why nothing was compared
   std::vector<CheckedReplicaView> replicas;
-  bool denied = false;  // `problem` is that the caller may not run a check
+  bool denied = false;       // `problem` is that the caller may not run a check
+  bool interrupted = false;  // `problem` is that the leader was lost
 };
 
 struct CheckView {

@@ -67,24 +67,30 @@ int Check(Context& context, std::optional<uint64_t> group) {
     return context.FailUnanswered(
         (*client)->Ask(std::min(kPerServer, context.Timeout(kCheck) / 4)), why);
   }
-  // A group that the caller may not check is not a finding.
+  // A group that the caller may not check is not a finding, and neither is one
+  // whose leader kept changing.
   CheckView allowed;
-  std::string denial;
+  int code = kOk;
   for (const CheckedGroupView& checked : view->groups) {
-    if (!checked.denied) {
+    if (!checked.denied && !checked.interrupted) {
       allowed.groups.push_back(checked);
-    } else if (denial.empty()) {
-      denial = absl::StrCat(checked.leader, ": ", checked.problem);
+    } else if (code == kOk && checked.denied) {
+      code = context.Fail(kNo,
+                          absl::StrCat(checked.leader, ": ", checked.problem));
+    } else if (code == kOk) {
+      code = context.Fail(
+          kUnreachable,
+          absl::StrCat("cannot check group ", checked.id,
+                       " in time: ", checked.problem,
+                       "; run the command again, or raise --timeout"));
     }
   }
-  if (!denial.empty()) context.Fail(kNo, denial);
   if (context.options.json) {
     context.Print(CheckJson(*view));
   } else if (!allowed.groups.empty()) {
     context.io.out << CheckText(allowed, context.UseColor()) << std::flush;
   }
-  if (allowed.Finds()) return kDegraded;
-  return denial.empty() ? kOk : kNo;
+  return allowed.Finds() ? kDegraded : code;
 }
 
 }  // namespace

@@ -40,6 +40,7 @@ struct FakeCluster::Server final : v1::Cluster::CallbackService,
   v1::GetStatusResponse status;
   v1::GetMapResponse* map = nullptr;
   const v1::CheckResponse* check = nullptr;
+  std::atomic<int>* failing_checks = nullptr;
   std::unique_ptr<grpc::Server> rpc;
 
   // Ends when the caller has gone.
@@ -160,6 +161,9 @@ struct FakeCluster::Server final : v1::Cluster::CallbackService,
   grpc::ServerUnaryReactor* Check(grpc::CallbackServerContext* context,
                                   const v1::CheckRequest* request,
                                   v1::CheckResponse* answer) override {
+    if (failing_checks->fetch_sub(1) > 0) {
+      return Answer(context, {grpc::StatusCode::UNAVAILABLE, "stepped down"});
+    }
     for (const v1::CheckedGroup& group : check->groups()) {
       for (const uint64_t wanted : request->groups()) {
         if (wanted == group.group()) *answer->add_groups() = group;
@@ -209,6 +213,7 @@ FakeCluster::FakeCluster(const std::vector<Kind>& kinds) {
     servers_.back()->kind = kind;
     servers_.back()->map = &map_;
     servers_.back()->check = &check_;
+    servers_.back()->failing_checks = &failing_checks_;
     servers_.back()->Start();
   }
   Describe();

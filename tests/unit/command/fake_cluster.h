@@ -3,6 +3,7 @@
 #ifndef KV739_TESTS_UNIT_COMMAND_FAKE_CLUSTER_H_
 #define KV739_TESTS_UNIT_COMMAND_FAKE_CLUSTER_H_
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <vector>
@@ -37,6 +38,8 @@ class FakeCluster {
   v1::GetMapResponse* map() { return &map_; }
   // The answer to Check, of the groups that are asked for.
   v1::CheckResponse* check() { return &check_; }
+  // The next calls of Check fail, as after a change of leader.
+  void FailChecks(int calls) { failing_checks_ = calls; }
   // SetMembers: the first server is the directory's leader, the others name
   // it. It gives the group these voters at once, unless they are not what is
   // expected: ABORTED then.
@@ -50,6 +53,7 @@ class FakeCluster {
   std::vector<std::unique_ptr<Server>> servers_;
   v1::GetMapResponse map_;
   v1::CheckResponse check_;
+  std::atomic<int> failing_checks_ = 0;
 };
 
 }  // namespace kv739::command

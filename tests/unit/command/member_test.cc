@@ -315,6 +315,7 @@ TEST_F(MemberTest, CheckComparesWhatTheLeadersSay) {
       replica->set_keys(12);
     }
   }
+  cluster_->FailChecks(3);
   Ran ran = Kv739({"check"});
   EXPECT_EQ(ran.exit, kOk) << ran.out << ran.err;
   EXPECT_THAT(ran.out, HasSubstr("2 groups, 10 replicas: all equal\n"));
@@ -345,10 +346,14 @@ TEST_F(MemberTest, AGroupThatNobodyComparedIsAFinding) {
   Start({kUp, kUp, kUp});
   EXPECT_EQ(Json({"check"}, kDegraded)["groups"][0]["problem"],
             "the leader returned no result for this group");
+  cluster_->FailChecks(1000);
+  EXPECT_EQ(Kv739({"check", "--timeout", "2000"}).exit, kUnreachable);
   for (size_t i = 0; i < 3; ++i) {
     cluster_->status(i)->mutable_replicas(0)->set_role(v1::FOLLOWER);
   }
-  EXPECT_EQ(Json({"check"}, kDegraded)["groups"][0]["problem"], "no leader");
+  EXPECT_EQ(
+      Json({"check", "--timeout", "2000"}, kDegraded)["groups"][0]["problem"],
+      "no leader");
   Start({kDown, kDown, kDown});
   EXPECT_EQ(Kv739({"check"}).exit, kUnreachable);
   EXPECT_EQ(Kv739({"member", "list"}).exit, kUnreachable);
