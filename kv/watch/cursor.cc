@@ -10,6 +10,9 @@ namespace {
 
 // format | hash of the prefix | generation | arrival | (group serial)* |
 // checksum
+//
+// The pairs of `joined` come first. Release 0.4.0 overwrites them with those of
+// `serials`, and is told that a cursor with kNotJoined is gone.
 constexpr uint8_t kCursorFormat = 1;
 constexpr size_t kCursorChecksumBytes = 4;
 
@@ -26,9 +29,11 @@ std::string EncodeCursor(const WatchPosition& position,
   AppendFixed32(&bytes, ShortHash(prefix, exact ? 1 : 0));
   AppendFixed64(&bytes, position.generation);
   AppendVarint(&bytes, position.arrival);
-  for (const auto& [group, serial] : position.serials) {
-    AppendVarint(&bytes, group.value());
-    AppendFixed64(&bytes, serial);
+  for (const auto* pairs : {&position.joined, &position.serials}) {
+    for (const auto& [group, serial] : *pairs) {
+      AppendVarint(&bytes, group.value());
+      AppendFixed64(&bytes, serial);
+    }
   }
   AppendFixed32(&bytes, ShortHash(bytes));
   return absl::WebSafeBase64Escape(bytes);
@@ -60,9 +65,12 @@ absl::StatusOr<WatchPosition> DecodeCursor(absl::string_view text,
   }
   while (!in.done()) {
     raft::GroupId group;
-    if (!in.Varint(&group) || !in.Fixed64(&position.serials[group])) {
-      return damaged;
+    Version serial = 0;
+    if (!in.Varint(&group) || !in.Fixed64(&serial)) return damaged;
+    if (position.serials.contains(group)) {
+      position.joined[group] = position.serials[group];
     }
+    (serial == kNotJoined ? position.joined : position.serials)[group] = serial;
   }
   if (position.serials.empty()) return damaged;
   if (watched != ShortHash(prefix, exact ? 1 : 0)) {

@@ -13,6 +13,8 @@
 
 namespace kv739::kv {
 
+inline constexpr Version kNotJoined = UINT64_MAX;
+
 struct WatchPosition {
   uint64_t generation = 0;
   // Events up to these serials were delivered. A watch of one slot has one
@@ -20,6 +22,13 @@ struct WatchPosition {
   std::map<raft::GroupId, Version> serials;
   // Of a watch of one slot: the move that it follows to its group; 0: none.
   uint64_t arrival = 0;
+  // The watch started without these groups, which had no slots. Each is read
+  // from the serial given here, and is not in `serials` while it is kNotJoined.
+  std::map<raft::GroupId, Version> joined = {};
+
+  bool MustJoin(raft::GroupId group) const {
+    return joined.contains(group) && joined.at(group) == kNotJoined;
+  }
   bool operator==(const WatchPosition&) const = default;
 };
 

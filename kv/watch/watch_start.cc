@@ -1,8 +1,7 @@
 #include "kv/watch/watch_start.h"
 
-#include <algorithm>
+#include <cstdint>
 
-#include "absl/algorithm/container.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -22,31 +21,21 @@ bool WatchStart::CoversAllSlots() const {
 }
 
 std::optional<std::map<raft::GroupId, Version>> WatchStart::EndRound() {
-  ++rounds_;
-  const bool covers = CoversAllSlots();
   // One group that serves everything has answered from one state.
-  if (covers && (round_.size() == 1 || KV739_PLANTED(W1_no_second_look))) {
-    before_ = round_;
+  if (round_.size() == 1 || KV739_PLANTED(W1_no_second_look)) before_ = round_;
+  const auto first = std::exchange(before_, std::exchange(round_, {}));
+  std::map<raft::GroupId, Version> serials;
+  for (const auto& [group, answer] : first) {
+    const auto again = before_.find(group);
+    if (again != before_.end() &&
+        again->second.slots_stamp == answer.slots_stamp) {
+      serials[group] = answer.serial;
+    } else if (!ServesNoSlot(answer)) {
+      return std::nullopt;
+    }
   }
-  const bool unchanged =
-      covers && absl::c_equal(before_, round_, [](auto& a, auto& b) {
-        return a.first == b.first &&
-               a.second.slots_stamp == b.second.slots_stamp;
-      });
-  if (unchanged) {
-    std::map<raft::GroupId, Version> serials;
-    for (const auto& [group, answer] : before_) serials[group] = answer.serial;
-    return serials;
-  }
-  before_ = std::exchange(round_, {});
-  if (!covers) before_.clear();
-  return std::nullopt;
-}
-
-uint32_t WatchStart::pause_ms() const {
-  constexpr uint32_t kStepMs = 10;
-  constexpr uint32_t kLongestMs = 250;
-  return before_.empty() ? std::min(rounds_ * kStepMs, kLongestMs) : 0;
+  if (serials.empty()) return std::nullopt;
+  return serials;
 }
 
 }  // namespace kv739::kv

@@ -31,6 +31,11 @@ std::string ClosedGroup(GroupId group) {
                       " was closed before the watch had read its events");
 }
 
+std::string JoinedTooLate(GroupId group) {
+  return absl::StrCat("group ", group.value(),
+                      " got slots before the watch had reached it");
+}
+
 }  // namespace
 
 const char* NameOf(WatchEvent::Kind kind) {
@@ -162,15 +167,18 @@ Request Watcher::FeedCall(FeedRequest feed, GroupId group,
   return request;
 }
 
-// Asks the groups that have not answered in this round.
+// A group that has answered in this round is asked again after a pause: the
+// slots that are still missing may be on their way to it.
 void Watcher::Subscribe(std::vector<Call>* calls) {
-  if (!calls_.empty()) return;
-  for (const Topology::Group& group : topology_.groups) {
-    if (group.forming || start_.Has(group.id) || IsClosed(group.id)) continue;
-    AddCall(
-        group.id,
-        FeedCall({FeedRequest::Mode::kSubscribe}, group.id, start_.pause_ms()),
-        calls);
+  constexpr uint32_t kPauseMs = 100;
+  std::set<GroupId> asked;
+  for (const auto& [call, group] : calls_) asked.insert(group);
+  for (const auto& [group, forming] : topology_.groups) {
+    if (forming || asked.contains(group) || IsClosed(group)) continue;
+    AddCall(group,
+            FeedCall({FeedRequest::Mode::kSubscribe}, group,
+                     start_.Has(group) ? kPauseMs : 0),
+            calls);
   }
 }
 
@@ -178,12 +186,17 @@ void Watcher::Poll(GroupId group, std::vector<Call>* calls) {
   Feed& feed = feeds_[group];
   const bool urgent = feed.needed || (listing_ && listing_->Awaits(group));
   if (feed.until || (feed.call != 0 && (feed.urgent || !urgent)) ||
-      IsClosed(group)) {
+      IsClosed(group) || (silent_.contains(group) && !urgent)) {
     return;
   }
   calls_.erase(feed.call);  // it may wait too long
   feed.call = next_call_;
   feed.urgent = urgent;
+  if (position_.MustJoin(group)) {
+    const FeedRequest join{.mode = FeedRequest::Mode::kSubscribe,
+                           .after = kNotJoined};
+    return AddCall(group, FeedCall(join, group, 0), calls);
+  }
   const FeedRequest changes{.mode = FeedRequest::Mode::kChanges,
                             .after = position_.serials[group],
                             .arrival = position_.arrival};
@@ -223,7 +236,7 @@ void Watcher::OnFailure(GroupId group, Result result) {
     closed_.insert(group);
   }
   if (group != kNoGroup && IsClosed(group)) {
-    // This may have been the last request of a round, which then never ends.
+    // The round may have its outdated answer, or no other group to ask.
     if (phase_ == Phase::kSubscribing &&
         !KV739_PLANTED(W1_start_waits_for_a_closed_group)) {
       phase_ = Phase::kLocating;
@@ -236,6 +249,12 @@ void Watcher::OnFailure(GroupId group, Result result) {
                          status == absl::StatusCode::kDeadlineExceeded ||
                          status == absl::StatusCode::kResourceExhausted ||
                          status == absl::StatusCode::kUnknown;
+  // Nothing is known to be in this group, so the program is not told. It is
+  // asked again after the next answer of another group.
+  if (transient && position_.MustJoin(group) && !feeds_[group].urgent) {
+    silent_.insert(group);
+    return;
+  }
   Fail(std::move(result), /*ends=*/!transient);
 }
 
@@ -247,10 +266,13 @@ void Watcher::OnAnswer(GroupId asked, std::string bytes) {
       answer.topology->next_group >= topology_.next_group) {
     map_epoch_ = answer.map_epoch;
     topology_ = *std::move(answer.topology);
+    start_ = {};  // it may have the answer of a closed group
     AddFeeds();
   }
   if (phase_ == Phase::kFollowing) {
     if (asked == kNoGroup) return;
+    silent_.clear();
+    if (position_.MustJoin(asked)) return Join(asked, answer);
     Feed& feed = feeds_[asked];
     feed.unread = in.rest().size();
     bytes.erase(0, bytes.size() - feed.unread);
@@ -263,12 +285,17 @@ void Watcher::OnAnswer(GroupId asked, std::string bytes) {
   if (phase_ == Phase::kLocating) OnLocated(answer);
   if (phase_ != Phase::kSubscribing) return;
   start_.Add(std::move(answer));
-  const bool all_answered =
-      absl::c_all_of(topology_.groups, [this](const Topology::Group& group) {
-        return group.forming || start_.Has(group.id) || IsClosed(group.id);
-      });
-  if (!all_answered || !calls_.empty()) return;
+  if (!start_.CoversAllSlots()) return;
+  calls_.clear();
   if (auto serials = start_.EndRound()) Begin(*std::move(serials));
+}
+
+// The answer has the last serial at which the group had no slots. A leader that
+// does not know it describes the present instead.
+void Watcher::Join(GroupId group, const FeedAnswer& answer) {
+  if (!ServesNoSlot(answer)) return OnGone(JoinedTooLate(group));
+  position_.joined[group] = answer.serial;
+  Reached(group, answer.serial);
 }
 
 void Watcher::OnLocated(const FeedAnswer& answer) {
@@ -287,6 +314,11 @@ void Watcher::OnLocated(const FeedAnswer& answer) {
 
 void Watcher::Begin(std::map<GroupId, Version> serials) {
   position_ = {topology_.generation, std::move(serials)};
+  for (const auto& [group, forming] : topology_.groups) {
+    if (!slot_ && !forming && !position_.serials.contains(group)) {
+      position_.joined[group] = kNotJoined;
+    }
+  }
   start_ = {};
   phase_ = lists_ ? Phase::kListing : Phase::kFollowing;
   if (lists_) {
@@ -331,6 +363,7 @@ void Watcher::OnGone(std::string why) {
   map_epoch_ = 0;
   topology_ = {};
   closed_.clear();
+  silent_.clear();
   listing_.reset();
   lists_ = true;
   position_ = {};
@@ -439,6 +472,13 @@ bool Watcher::PassMark(const FeedEvent& mark) {
           position_.generation, {{mark.peer, mark.fence_serial}}, mark.move};
     }
     return true;
+  }
+  // The slots came to the source and left it again before it was joined.
+  const auto joined = position_.joined.find(mark.peer);
+  if (arrived && joined != position_.joined.end() &&
+      joined->second != kNotJoined && joined->second >= mark.fence_serial) {
+    lost_ = JoinedTooLate(mark.peer);
+    return false;
   }
   const auto source = position_.serials.find(mark.peer);
   if (!arrived || KV739_PLANTED(W4_arrived_not_waited_for) ||

@@ -132,6 +132,7 @@ class Watcher {
   void OnPage(uint64_t call, const std::shared_ptr<const ScanPage>& page);
   bool HasEntry() const { return listing_ && listing_->HasEntry(); }
   std::optional<WatchEvent> NextEntry();
+  void Join(raft::GroupId group, const FeedAnswer& answer);
   void Begin(std::map<raft::GroupId, Version> serials);
   void AddFeeds();
   void OnGone(std::string why);
@@ -158,6 +159,7 @@ class Watcher {
   raft::GroupId current_ = raft::kNoGroup;  // whose feed has the next event
   std::optional<raft::GroupId> first_;      // goes first after a cursor
   std::set<raft::GroupId> closed_;          // before topology_ says so
+  std::set<raft::GroupId> silent_;          // not joined; see OnFailure()
   // What Advance() has found.
   bool progressed_ = false;
   std::optional<WatchPosition> left_;  // where the watched slot went

@@ -97,7 +97,7 @@ void SimWatcher::BeginTrace(bool lists, uint64_t step) {
       matched.push_back(key);
   }
   trace_.emplace(&model_, std::move(matched), lists, step);
-  told_gone_ = false;
+  told_gone_ = joins_ = false;
 }
 
 void SimWatcher::Open() {
@@ -171,7 +171,7 @@ void SimWatcher::OnError(const kv::Result& error) {
   if (error.code != kv::Code::kGone)
     return Fail(absl::StrCat("P19 ", Name(), "ends: ", error.message));
   ++world_->result().gone;
-  if (!told_gone_ && !AnyGroupClosed())
+  if (!told_gone_ && !AnyGroupClosed() && !joins_)
     Fail(absl::StrCat("P20 ", Name(), "is gone: ", error.message));
 }
 
@@ -192,6 +192,8 @@ bool SimWatcher::MayBeGone(const kv::Request& request) const {
 // ---- requests ----
 
 void SimWatcher::Send(const kv::Watcher::Call& call) {
+  const auto* const feed = call.request.As<kv::FeedRequest>();
+  joins_ = joins_ || (feed != nullptr && feed->after == kv::kNotJoined);
   if (!call.request.to_group || !SendToDeposedLeader(call))
     SendThroughClient(call);
 }

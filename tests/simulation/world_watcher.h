@@ -2,7 +2,7 @@
 // reading, is slow to send, and resumes from its cursor in another process.
 //
 //   P20 a watch is gone only if its events were trimmed, its subscription
-//       ended, or a group was closed
+//       ended, a group was closed, or it started without a group
 #ifndef KV739_TESTS_SIMULATION_WORLD_WATCHER_H_
 #define KV739_TESTS_SIMULATION_WORLD_WATCHER_H_
 
@@ -67,6 +67,7 @@ class SimWatcher {
   uint64_t opened_at_ = 0;
   uint64_t drained_step_ = 0;  // when it last had no event left
   bool told_gone_ = false;     // by a server, since the trace began
+  bool joins_ = false;         // a group that it started without
 
   std::unique_ptr<kv::Watcher> watcher_;
   uint64_t life_ = 0;

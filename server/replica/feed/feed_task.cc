@@ -56,6 +56,7 @@ class FeedTask final : public ReplicaTask {
 
   void Tick() override {
     const uint64_t now = context_.turn().now_nanos;
+    subscriber_.NoteVacancy();
     if (now > swept_nanos_ + kKeepEventsNanos) DropUnusedInterests(now);
     if (responder_.open() > 0) {
       subscriber_.SettleAll();
@@ -71,6 +72,7 @@ class FeedTask final : public ReplicaTask {
   }
 
   void OnProgress() override {
+    subscriber_.NoteVacancy();
     if (responder_.open() == 0 && !feed().keeps_events()) return;
     subscriber_.SettleAll();
     TakeInEvents();

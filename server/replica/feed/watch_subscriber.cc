@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "server/log/logging.h"
 
@@ -125,6 +126,11 @@ void WatchSubscriber::AnswerSubscribed(WatchPointer request) {
                           kv::Failure(kv::Code::kWrongGroup, kSlotNotHere));
   }
   started_(*request);
+  NoteVacancy();
+  // A watch that started without this group joins it before its new slots came.
+  if (request->feed.after != 0 && vacant_at_) {
+    return responder_.Answer(std::move(request), {.serial = *vacant_at_});
+  }
   kv::FeedAnswer answer{.serial = last_version()};
   if (!slot) DescribeSlots(*table, &answer);
   responder_.Answer(std::move(request), std::move(answer));
@@ -148,7 +154,17 @@ bool WatchSubscriber::IsUnbroken(const WatchRequest& request) {
   return true;
 }
 
+void WatchSubscriber::NoteVacancy() {
+  if (!responder_.Serves()) return;
+  if (auto table = context_.machine().slots(); table != seen_slots_) {
+    vacant_ = table != nullptr && !absl::c_linear_search(table->served, true);
+    seen_slots_ = std::move(table);
+  }
+  if (vacant_) vacant_at_ = last_version();
+}
+
 void WatchSubscriber::RejectAll() {
+  vacant_at_.reset();
   for (Starting& starting : std::exchange(starting_, {})) {
     responder_.Reject(std::move(starting.request));
   }

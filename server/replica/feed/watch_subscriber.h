@@ -3,6 +3,7 @@
 #define KV739_SERVER_REPLICA_FEED_WATCH_SUBSCRIBER_H_
 
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -30,6 +31,9 @@ class WatchSubscriber {
   // Whether every change after the request's serial has had an event. Renews
   // the subscription.
   bool IsUnbroken(const WatchRequest& request);
+  // Call it when entries were applied, and at each tick: a new group gets no
+  // OnProgress().
+  void NoteVacancy();
   void RejectAll();
 
  private:
@@ -55,6 +59,11 @@ class WatchSubscriber {
   std::vector<Starting> starting_;
   absl::flat_hash_set<std::string> renewing_;
   size_t subscribing_ = 0;  // entries in flight
+  // The last serial at which the group served no slot. Only a leader sees every
+  // such state, because it proposes the cutovers.
+  std::optional<kv::Version> vacant_at_;
+  std::shared_ptr<const kv::SlotTable> seen_slots_;
+  bool vacant_ = false;  // by `seen_slots_`
 };
 
 }  // namespace kv739::server

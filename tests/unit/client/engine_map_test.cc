@@ -167,7 +167,7 @@ std::shared_ptr<Operation> SubscriptionToGroupOne(uint64_t generation) {
       &located.value);
   watcher->OnResult(watcher->TakeCalls().at(0).id, located);
   auto operation = std::make_shared<Operation>(
-      kv::Request(watcher->TakeCalls().at(0).request));
+      kv::Request(watcher->TakeCalls().back().request));
   operation->deadline = 10 * kSecond;
   return operation;
 }

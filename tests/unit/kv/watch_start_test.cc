@@ -3,8 +3,11 @@
 #include <gtest/gtest.h>
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "kv/watch/watcher.h"
 
@@ -39,34 +42,101 @@ TEST(WatchStart, DropsARoundDuringWhichASlotLeftAndReturned) {
             (Serials{{kEvenGroup, 200}, {kOddGroup, 250}}));
 }
 
-TEST(WatchStart, ContinuesWhenTheLastRequestFailsInAClosedGroup) {
-  const auto watcher = Watcher::Create({}).value();
-  FeedAnswer answer{.group = kEvenGroup,
-                    .map_epoch = 1,
-                    .topology = Topology{.next_group = kOddGroup + 1,
-                                         .groups = {{kEvenGroup}, {kOddGroup}}},
-                    .served = std::string(kSlotCount / 8, '\x55')};
-  const auto respond = [&](const Watcher::Call& call) {
-    Result result;
-    AppendFeedAnswer(answer, &result.value);
-    watcher->OnResult(call.id, result);
-  };
-  respond(watcher->TakeCalls().at(0));
-  answer.group = kOddGroup;
-  respond(watcher->TakeCalls().at(0));
-  const auto second_round = watcher->TakeCalls();
-  ASSERT_EQ(second_round.size(), 2U);
+// A watch of all keys in three groups, of which group 2 has no slots at first.
+class WatchOfThreeGroups : public ::testing::Test {
+ protected:
+  static constexpr raft::GroupId kVacant{2};
 
-  answer.group = kEvenGroup;
-  answer.map_epoch = 2;
-  answer.topology->groups.pop_back();
-  answer.served.assign(kSlotCount / 8, '\xff');
-  respond(second_round[0]);
-  watcher->OnResult(second_round[1].id, Failure(Code::kUnavailable, ""));
-  for (int round = 0; round < 3 && !watcher->started(); ++round) {
-    for (const Watcher::Call& call : watcher->TakeCalls()) respond(call);
+  // One answer of each group in `served_`. The others fail with `failure`.
+  void Exchange(std::optional<Code> failure = std::nullopt) {
+    for (Watcher::Call& call : watcher_->TakeCalls()) {
+      open_.push_back(std::move(call));
+    }
+    for (Watcher::Call& call : std::exchange(open_, {})) {
+      const raft::GroupId group =
+          call.request.to_group ? call.request.group : served_.begin()->first;
+      if (served_.contains(group)) {
+        watcher_->OnResult(call.id, Answer(group, call.request));
+      } else if (failure) {
+        watcher_->OnResult(call.id, Failure(*failure, ""));
+      } else {
+        open_.push_back(std::move(call));
+      }
+    }
   }
-  EXPECT_TRUE(watcher->started());
+  bool Starts() {
+    for (int n = 0; n < 5 && !watcher_->started(); ++n) Exchange();
+    return watcher_->started();
+  }
+  void Resume() {
+    watcher_ = Watcher::Create({.cursor = watcher_->Cursor()}).value();
+    open_.clear();
+    Exchange();
+  }
+  Result Answer(raft::GroupId group, const Request& request) {
+    Result result;
+    AppendFeedAnswer({.group = group,
+                      .map_epoch = topology_.next_group.value(),
+                      .topology = topology_,
+                      .serial = serial_,
+                      .served = std::string(kSlotCount / 8, served_.at(group)),
+                      .slots_stamp = static_cast<uint8_t>(served_.at(group))},
+                     &result.value);
+    if (request.As<FeedRequest>()->mode == FeedRequest::Mode::kChanges) {
+      result.value += events_[group];
+    }
+    return result;
+  }
+
+  Topology topology_{.next_group = kVacant + 1,
+                     .groups = {{kEvenGroup}, {kOddGroup}, {kVacant}}};
+  std::map<raft::GroupId, char> served_{{kEvenGroup, '\x55'},
+                                        {kOddGroup, '\xaa'}};
+  std::map<raft::GroupId, std::string> events_;
+  Version serial_ = 100;
+  std::unique_ptr<Watcher> watcher_ = Watcher::Create({}).value();
+  std::vector<Watcher::Call> open_;
+};
+
+TEST_F(WatchOfThreeGroups, ContinuesWhenAllKnownGroupsAreClosed) {
+  Exchange();
+  served_ = {{kVacant + 1, '\xff'}};
+  topology_ = {.next_group = kVacant + 2, .groups = {{kVacant + 1}}};
+  Exchange(Code::kWrongGroup);
+  EXPECT_TRUE(Starts());
+}
+
+TEST_F(WatchOfThreeGroups, WaitsForMovingSlotsButNotForAGroupWithoutAny) {
+  served_[kOddGroup] = '\x0a';
+  ASSERT_FALSE(Starts());
+  served_[kEvenGroup] = '\xf5';
+  ASSERT_TRUE(Starts());
+  Exchange(Code::kTimeout);
+  EXPECT_FALSE(watcher_->HasError());
+}
+
+TEST_F(WatchOfThreeGroups, IsGoneIfTheGroupCannotTellWhenItsSlotsCame) {
+  ASSERT_TRUE(Starts());
+  Resume();
+  served_[kVacant] = '\x01';
+  Exchange();
+  EXPECT_EQ(watcher_->TakeError().value_or(Result()).code, Code::kGone);
+}
+
+TEST_F(WatchOfThreeGroups, IsGoneIfSlotsCameAndLeftBeforeItReachedTheGroup) {
+  ASSERT_TRUE(Starts());
+  served_[kVacant] = 0;
+  serial_ = 200;
+  Exchange();
+  Resume();
+  std::string mark;
+  AppendFeedEvent(
+      {.kind = FeedEvent::Kind::kArrived, .peer = kVacant, .fence_serial = 199},
+      &mark);
+  AppendAnsweredEvent(200, mark, &events_[kOddGroup]);
+  Exchange();
+  EXPECT_FALSE(watcher_->HasEvent());
+  EXPECT_EQ(watcher_->TakeError().value_or(Result()).code, Code::kGone);
 }
 
 }  // namespace

@@ -39,8 +39,9 @@ class LongPoll final : public http::Producer {
     if (!opened_.ok()) return {BadRequest(opened_)};
     const bool confirmed = source_.confirmed();
     const absl::Time now = server::MonotonicTime();
-    if (!confirmed && !last && !query_.options.cursor.empty() &&
-        now < gather_until_ && !KV739_PLANTED(W9_poll_takes_the_first_group)) {
+    if ((!confirmed || source_.joining()) && !last &&
+        !query_.options.cursor.empty() && now < gather_until_ &&
+        !KV739_PLANTED(W9_poll_takes_the_first_group)) {
       if (const auto error = source_.Take(0).error) return {Failure(*error)};
       // Only once: an event that is not taken would wake it again and again.
       if (!std::exchange(gathering_, true)) source_.Await();

@@ -1,6 +1,7 @@
 #include "server/frontend/http/watch/watch_source.h"
 
 #include <algorithm>
+#include <atomic>
 #include <mutex>
 #include <set>
 #include <utility>
@@ -17,6 +18,11 @@ constexpr absl::Duration kShortestPoll = absl::Milliseconds(100);
 bool AsksForChanges(const kv::Request& request) {
   const auto* feed = request.As<kv::FeedRequest>();
   return feed != nullptr && feed->mode == kv::FeedRequest::Mode::kChanges;
+}
+
+bool JoinsGroup(const kv::Request& request) {
+  const auto* feed = request.As<kv::FeedRequest>();
+  return feed != nullptr && feed->after == kv::kNotJoined;
 }
 
 }  // namespace
@@ -47,6 +53,8 @@ class WatchSource::Polls {
     return confirmed_;
   }
 
+  std::atomic<size_t> joins = 0;  // in flight
+
  private:
   const absl::Time opened_ = server::MonotonicTime();
   mutable std::mutex mutex_;  // guards what follows
@@ -76,6 +84,13 @@ absl::Status WatchSource::Open(kv::WatchOptions options,
             polls->OnFirstResult();
             if (polls->confirmed()) wake();
           };
+        } else if (JoinsGroup(request)) {
+          ++polls->joins;
+          done = [polls, wake,
+                  inner = std::move(done)](kv::Result result) mutable {
+            inner(std::move(result));
+            if (--polls->joins == 0) wake();
+          };
         }
         execute(std::move(request), std::move(done));
       });
@@ -85,5 +100,6 @@ absl::Status WatchSource::Open(kv::WatchOptions options,
 }
 
 bool WatchSource::confirmed() const { return polls_->confirmed(); }
+bool WatchSource::joining() const { return polls_->joins > 0; }
 
 }  // namespace kv739::gateway

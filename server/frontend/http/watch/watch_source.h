@@ -21,14 +21,17 @@ http::Response WatchStartTimedOut();
 
 class WatchSource {
  public:
-  // `wake` is called from any thread when confirmed() becomes true, and as
-  // Await() says.
+  // `wake` is called from any thread when confirmed() becomes true or joining()
+  // false, and as Await() says.
   absl::Status Open(kv::WatchOptions options, kv::Watch::Execute execute,
                     std::function<void()> wake);
 
   // Every group has responded to the cursor. What it said is in the next
   // Take().
   bool confirmed() const;
+  // A group that the watch started without has yet to respond. confirmed() does
+  // not wait for it.
+  bool joining() const;
   kv::Watch::Batch Take(size_t events) {
     return watch_->Take({.events = events, .cursor = true});
   }

@@ -158,6 +158,27 @@ TEST_F(ServerWatchTest, ALongPollWaitsForTheSlowerGroup) {
                                ::testing::HasSubstr("a/far")));
 }
 
+// Otherwise a busy client would never read that group.
+TEST_F(ServerWatchTest, ALongPollWaitsToJoinAGroup) {
+  const kv::WatchPosition position{
+      1, {{kGroup, 5}}, 0, {{kGroup + 1, kv::kNotJoined}}};
+  const auto poll = MakeLongPoll(
+      {.options = {.prefix = "a/",
+                   .cursor = kv::EncodeCursor(position, "a/", false)}},
+      server::WatchExecutor(
+          &dispatcher_, {.requester = {access_->OfToken("secret").value()}}),
+      nullptr);
+  poll->Start([] {});
+  Answer(AnswerOfTwoGroups("", ""));
+  Answer(AnswerOfTwoGroups("a/near", ""));
+  ASSERT_FALSE(poll->Next(false).response);
+  Answer(AnswerOfTwoGroups("", ""));
+  const kv::WatchPosition joined{
+      1, {{kGroup, 10}, {kGroup + 1, 10}}, 0, {{kGroup + 1, 10}}};
+  EXPECT_THAT(poll->Next(false).response.value().body,
+              ::testing::HasSubstr(kv::EncodeCursor(joined, "a/", false)));
+}
+
 TEST_F(ServerWatchTest, StreamsShareTheEncodingOfALargeEvent) {
   const auto deliver = [this](char filler) {
     calls_.clear();

@@ -375,6 +375,21 @@ TEST_F(BudgetHostTest, AWatchIgnoresAGroupUntilSlotsAreSentToIt) {
   AwaitMoves();
   ASSERT_TRUE(Put("k", "2").ok());
   EXPECT_THAT(Events(&watching), ::testing::ElementsAre("put k=2"));
+
+  // The same holds after it has given all its slots away.
+  Move("k", 0);
+  AwaitMoves();
+  unreachable_ = Group(1);
+  Watching later = Watch({.prefix = "k", .list = true});
+  EXPECT_THAT(Events(&later), ::testing::ElementsAre("put k=2", "synced ="));
+  const std::string cursor = later.watcher->Cursor();
+  unreachable_.reset();
+  ASSERT_TRUE(Put("k", "3").ok());
+  Move("k", 1);
+  AwaitMoves();
+  ASSERT_TRUE(Put("k", "4").ok());
+  Watching resumed = Watch({.prefix = "k", .cursor = cursor});
+  EXPECT_THAT(Events(&resumed), ::testing::ElementsAre("put k=3", "put k=4"));
 }
 
 }  // namespace

@@ -56,6 +56,7 @@ class DataModelHostTest : public ::testing::Test {
         named ? request.group : cluster_->newest_map()->OwnerOf(slot);
     Operation operation{std::move(request)};
     operation.tag = ++tag_;
+    if (group == unreachable_) return tag_;
     cluster_->Submit(cluster_->ElectLeader(group), std::move(operation));
     return tag_;
   }
@@ -178,6 +179,7 @@ class DataModelHostTest : public ::testing::Test {
   }
 
   std::unique_ptr<testing::HostCluster> cluster_;
+  std::optional<Group> unreachable_;  // its requests are lost
   uint64_t tag_ = 1'000'000;
 };
 
