@@ -217,7 +217,7 @@ class RestoreRun {
       const absl::StatusOr<uint64_t> deleted =
           target_.DeleteUpTo(floor, options_.batch_bytes);
       if (!deleted.ok()) return deleted.status();
-      result_.deleted += *deleted;
+      result_.deleted = target_.deleted_keys();
     }
     const absl::StatusOr<kv::KeySum> counted = target_.Count();
     if (!counted.ok()) return counted.status();
@@ -247,7 +247,7 @@ class RestoreRun {
     uint64_t note_at = cluster_.After(options_.progress_every_ms);
     absl::Status status = source_.ForEach(slot, [&](const RestoredKey& key) {
       if (std::exchange(slot, key.source_slot) != key.source_slot &&
-          cluster_.now() >= note_at) {
+          (cluster_.now() >= note_at || writer.is_full())) {
         absl::Status noted = note(slot);
         if (!noted.ok()) return noted;
         note_at = cluster_.After(options_.progress_every_ms);
@@ -343,7 +343,7 @@ absl::StatusOr<AbandonResult> AbandonRestore(Environment* environment,
     // command is interrupted.
     const absl::Status noted = target.Note(restore.floor + 1, 0);
     if (!noted.ok()) return noted;
-    for (uint64_t more = 1; more > 0; result.deleted += more) {
+    for (uint64_t more = 1; more > 0; result.deleted = target.deleted_keys()) {
       const absl::StatusOr<uint64_t> deleted =
           target.DeleteUpTo(UINT64_MAX, RestoreOptions().batch_bytes);
       if (!deleted.ok()) return deleted.status();

@@ -15,6 +15,7 @@
 #include "client/backup/files/chain_list.h"
 #include "client/backup/files/verify.h"
 #include "kv/base/fields.h"
+#include "kv/collection/root.h"
 #include "kv/request/redis_key_names.h"
 #include "raft/planted.h"
 
@@ -73,11 +74,36 @@ uint64_t VersionMillisNow(const Chain& chain, uint64_t now_unix_ms) {
 
 }  // namespace
 
+void RenumberCollection(uint64_t generation, uint64_t restore,
+                        kv::ValueType type, std::string* key,
+                        absl::string_view* value, std::string* root) {
+  const auto renumbered = [&](uint64_t id) {
+    const std::string both = absl::StrCat(id, ":", restore);
+    const uint64_t hash =
+        XXH3_64bits_withSeed(both.data(), both.size(), generation);
+    return (hash >> 2 << 1) + kv::kFirstCollectionId + id % 2;
+  };
+  if (kv::RootOfPage(*key)) {
+    std::string id;
+    kv::AppendBigEndian64(&id, renumbered(kv::IdOfPage(*key)));
+    key->replace(key->size() - 2 * id.size(), id.size(), id);
+  } else if (kv::PageIdOf(type, *value) != 0) {
+    kv::Reader in(*value);
+    kv::RootHeader header;
+    kv::ReadFields(&in, &header);
+    header.id = renumbered(header.id);
+    *value = *root = absl::StrCat(kv::EncodeFields(header), in.rest());
+  }
+}
+
 absl::StatusOr<RestoreSource> RestoreSource::Open(
     Environment* environment, Repository* repository, Storage* scratch,
     const RestoreOptions& options, const kv::ClusterFacts& target) {
   RestoreSource source(environment, repository, scratch, &options);
   source.function_ = target.function;
+  source.generation_ = target.generation;
+  source.restore_ = target.restore.running ? target.restore.running->id
+                                           : target.restore.begun + 1;
   kv::Restore& description = source.description_;
   description.slots =
       options.lost_slots ? target.restore.lost_slots : options.slots;
@@ -229,7 +255,12 @@ bool RestoreSource::Map(const Record& record, RestoredKey* out) {
   key_ = description_.prefix;
   absl::StrAppend(&key_, owner.substr(source_prefix_.size()));
   if (kv::IsPageKey(record.key)) key_ = kv::WithOwner(record.key, key_);
-  *out = {record.item(), key_, kv::SlotOf(function_, key_), record.slot};
+  kv::ItemView item = record.item();
+  if (options_->replace) {
+    RenumberCollection(generation_, restore_, item.type, &key_, &item.value,
+                       &root_);
+  }
+  *out = {item, key_, kv::SlotOf(function_, key_), record.slot};
   out->version = 0;
   if (record.expiry != 0) {
     const kv::Millis left =

@@ -22,6 +22,13 @@ struct RestoredKey : kv::ItemView {
   kv::Slot source_slot = 0;  // in the backup; these never fall
 };
 
+// Gives the root or the page of a collection the id that it has after this
+// restore. Its pages then overwrite none that the target's root refers to.
+// If `value` is a root, it then points into `root`.
+void RenumberCollection(uint64_t generation, uint64_t restore,
+                        kv::ValueType type, std::string* key,
+                        absl::string_view* value, std::string* root);
+
 // What reading everything once has found.
 struct SourceSurvey {
   uint64_t keys = 0;
@@ -97,7 +104,10 @@ class RestoreSource {
   std::string source_prefix_;
   std::vector<kv::Millis> clocks_;  // of the backup's slots, at the cut
   uint64_t now_unix_ms_ = 0;
-  std::string key_;  // of the last RestoredKey
+  uint64_t generation_ = 0;  // of the target
+  uint64_t restore_ = 0;     // the id that it has or will get
+  std::string key_;          // of the last RestoredKey
+  std::string root_;         // its value, if that was renumbered
 };
 
 }  // namespace kv739::backup

@@ -131,19 +131,29 @@ absl::StatusOr<uint64_t> RestoreTarget::DeleteUpTo(kv::Version version,
   writer.SetOwners(facts_.owners);
   Progress progress{.phase = Progress::Phase::kDeleting,
                     .total = kv::kSlotCount};
-  absl::Status status = Scan(
-      0,
-      [&](kv::Slot slot, kv::ScanPage::Entry& entry) -> absl::StatusOr<bool> {
-        if (std::exchange(progress.done, slot) != slot) {
-          cluster_.environment().OnProgress(progress);
-        }
-        if (entry.version > version) return true;
-        ++progress.keys;
-        const absl::Status deleted = writer.Delete(slot, std::move(entry.key));
-        if (!deleted.ok()) return deleted;
-        return true;
-      });
-  if (status.ok()) status = writer.Drain();
+  bool takes_pages = false;
+  bool has_pages = false;
+  const auto visit = [&](kv::Slot slot,
+                         kv::ScanPage::Entry& entry) -> absl::StatusOr<bool> {
+    if (std::exchange(progress.done, slot) != slot) {
+      cluster_.environment().OnProgress(progress);
+    }
+    if (entry.version > version) return true;
+    if (!takes_pages && kv::RootOfPage(entry.key)) {
+      has_pages = true;
+      return true;
+    }
+    ++progress.keys;
+    if (!kv::IsPageKey(entry.key)) ++deleted_keys_;
+    const absl::Status deleted = writer.Delete(slot, std::move(entry.key));
+    if (!deleted.ok()) return deleted;
+    return true;
+  };
+  absl::Status status;
+  do {
+    status = Scan(0, visit);
+    if (status.ok()) status = writer.Drain();
+  } while (status.ok() && has_pages && !std::exchange(takes_pages, true));
   if (!status.ok()) return status;
   return progress.keys;
 }

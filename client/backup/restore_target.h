@@ -34,9 +34,11 @@ class RestoreTarget {
   // another command has ended the restore or restarted it.
   absl::Status Note(kv::Version floor, uint32_t next_slot);
   absl::Status RaiseVersions();
-  // Deletes the keys whose versions are at most this; returns their number.
+  // Deletes the keys whose versions are at most this; returns their number,
+  // with pages. A root is deleted before its pages.
   absl::StatusOr<uint64_t> DeleteUpTo(kv::Version version,
                                       uint64_t batch_bytes);
+  uint64_t deleted_keys() const { return deleted_keys_; }  // without pages
   // What the replicas have of the keys that do not expire.
   absl::StatusOr<kv::KeySum> Count();
   // kFinish or kAbandon.
@@ -53,6 +55,7 @@ class RestoreTarget {
   Cluster& cluster_;
   kv::ClusterFacts facts_;
   kv::Restore restore_;
+  uint64_t deleted_keys_ = 0;
 };
 
 }  // namespace kv739::backup

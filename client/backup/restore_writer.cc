@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "kv/collection/root.h"
+
 namespace kv739::backup {
 namespace {
 
@@ -20,7 +22,11 @@ absl::Status RestoreWriter::Put(const RestoredKey& key) {
   kv::Step step{kv::Action::kPut, std::string(key.key), std::string(key.value),
                 kv::PutOptions(key)};
   step.options.Set(kv::Option::kBlind);
-  return Add(key.slot, std::move(step), key.expiry);
+  if (kv::PageIdOf(key.type, key.value) == 0) {
+    return Add(key.slot, std::move(step), key.expiry);
+  }
+  roots_.push_back({key.slot, std::move(step), key.expiry});
+  return absl::OkStatus();
 }
 
 absl::Status RestoreWriter::Delete(kv::Slot slot, std::string key) {
@@ -112,6 +118,15 @@ absl::Status RestoreWriter::WaitUntilAtMost(size_t batches) {
 }
 
 absl::Status RestoreWriter::Drain() {
+  absl::Status status = Flush();
+  for (Root& root : std::exchange(roots_, {})) {
+    if (!status.ok()) break;
+    status = Add(root.slot, std::move(root.step), root.expires_unix_ms);
+  }
+  return status.ok() ? Flush() : status;
+}
+
+absl::Status RestoreWriter::Flush() {
   for (auto& [group, batch] : open_) {
     if (batch.dates.empty()) continue;
     absl::Status status = Submit(std::exchange(batch, {}));

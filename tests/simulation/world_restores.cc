@@ -8,6 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/backup/restore_source.h"
 #include "kv/base/page_key.h"
 #include "kv/directory/directory.h"
 #include "tests/simulation/sim_clients.h"
@@ -223,6 +224,8 @@ void Restores::Send(kv::Request request, uint64_t timeout,
   // The one without an id asks whether the cluster takes hashes, and cannot
   // write.
   if (request.restore != 0) {
+    RenumberCollections(request.restore);
+    model().AddPagesOf(request);
     CheckTimesToLive(*request.As<kv::Transaction>());
   }
   const Model::CallPointer call = model().Begin(request);
@@ -239,6 +242,20 @@ void Restores::Send(kv::Request request, uint64_t timeout,
 }
 
 // ---- checks ----
+
+void Restores::RenumberCollections(uint64_t restore) {
+  if (!job_ || !job_->options.replace || job_->numbered == restore) return;
+  if (std::exchange(job_->numbered, restore) == 0) job_->saved = job_->keys;
+  job_->keys.clear();
+  for (const auto& [saved_key, value] : job_->saved) {
+    std::string key = saved_key;
+    absl::string_view bytes = value.bytes;
+    std::string root;
+    backup::RenumberCollection(world_->NewestMap()->generation, restore,
+                               value.type, &key, &bytes, &root);
+    job_->keys[key] = {std::string(bytes), value.type, value.time_left};
+  }
+}
 
 void Restores::CheckTimesToLive(const kv::Transaction& transaction) {
   for (const kv::Step& step : transaction.branches[kv::kThen]) {

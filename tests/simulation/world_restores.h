@@ -54,6 +54,9 @@ class Restores {
     uint64_t point_unix_ms = 0;
     uint64_t began_unix_ms = 0;
     std::map<std::string, CheckedPoint::Value> keys;  // of the target
+    // `keys` before their collections got the ids of the restore `numbered`.
+    std::map<std::string, CheckedPoint::Value> saved;
+    uint64_t numbered = 0;
     kv::Version versions_above = 0;
     bool opened = false;
 
@@ -86,6 +89,7 @@ class Restores {
   bool closed() const {
     return !closures_.empty() && closures_.back().until == kOpenEnd;
   }
+  void RenumberCollections(uint64_t restore);
   void CheckTimesToLive(const kv::Transaction& transaction);
   void CheckRestored(const std::string& key);
   void OnOpened(const kv::Restore& restore, bool finished);

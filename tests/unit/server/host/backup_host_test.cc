@@ -17,6 +17,7 @@
 #include "client/backup/files/verify.h"
 #include "client/backup/restore.h"
 #include "kv/cluster/slot_route.h"
+#include "kv/collection/root.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
 #include "kv/request/backup_status.h"
@@ -54,6 +55,7 @@ class BackupSite : public backup::Environment {
   std::vector<std::string> lines;
   std::vector<backup::PointInfo> points;
   bool stopped = false;
+  int writes_left = -1;  // of a restore, which then stops; -1: no limit
   backup::ServerSurvey survey;
 
   uint64_t NowMicros() override {
@@ -65,6 +67,11 @@ class BackupSite : public backup::Environment {
   }
   void Send(uint64_t id, kv::Request request,
             uint32_t /*timeout_ms*/) override {
+    if (request.IsTransaction() && request.restore != 0 && writes_left >= 0) {
+      stopped = writes_left == 0;
+      if (stopped) return;
+      --writes_left;
+    }
     open_[id] = Submit(std::move(request));
   }
   std::vector<Completion> Wait(uint64_t until_micros) override {
@@ -692,6 +699,72 @@ TEST_F(InterruptedRestoreTest, AbandonDeletesWhatItWrote) {
   EXPECT_EQ(target_.All(), (BackupSite::Keys{{"b", "mine"}}));
   EXPECT_TRUE(
       absl::IsNotFound(backup::AbandonRestore(&target_, 1000).status()));
+}
+
+// A collection whose root and pages all end with `mark`.
+void PutCollection(BackupSite& site, const std::string& key, uint64_t id,
+                   char mark, uint64_t pages) {
+  kv::Transaction write;
+  std::vector<kv::Step>& steps = write.branches[kv::kThen];
+  steps.push_back(
+      {kv::Action::kPut, key,
+       kv::EncodeFields(kv::RootHeader{.id = id, .size = pages}) + mark});
+  steps[0].options.Set(kv::Option::kHash);
+  for (uint64_t page = 1; page <= pages; ++page) {
+    steps.push_back({kv::Action::kPut, kv::PageKey(key, id, page), {mark}});
+  }
+  const kv::Result result =
+      site.Do(*kv::TransactionRequest(write, kv::Extend()));
+  ASSERT_TRUE(result.ok()) << result.message;
+}
+
+// The marks of its root and its pages.
+std::string ReadCollection(BackupSite& site, const std::string& key) {
+  const auto get = [&site](std::string name) {
+    kv::Request request{{kv::Action::kGet, std::move(name)}};
+    request.extension = kv::Extend();
+    const kv::Result result = site.Do(std::move(request));
+    EXPECT_TRUE(result.ok()) << result.message;
+    return result.value;
+  };
+  const std::string root = get(key);
+  if (root.empty()) return "";
+  const kv::RootHeader header = kv::ReadRootHeader(root).value();
+  std::string marks(1, root.back());
+  for (uint64_t page = 1; page <= header.size; ++page) {
+    marks += get(kv::PageKey(key, header.id, page));
+  }
+  return marks;
+}
+
+TEST_F(BackupHostTest, AnAbandonedRestoreLeavesEachCollectionWhole) {
+  using ::testing::AnyOf;
+  BackupSite site(1, 1);
+  site.hosts.Change(kv::RaiseLevel{kv::kCollectionLevel, 0, 1}).IgnoreError();
+  site.hosts.Tick(20);
+  PutCollection(site, "changed", 10, 'b', 3);
+  ASSERT_TRUE(Create(site).ok());
+  // Each restore gets one more write through than the one before.
+  for (int writes = 0;; ++writes) {
+    PutCollection(site, "changed", 10, 'p', 2);
+    PutCollection(site, "added", 12, 'p', 2);
+    site.writes_left = writes;
+    const auto restored = Restore(site, {.replace = true, .batch_bytes = 1});
+    site.writes_left = -1;
+    site.stopped = false;
+    if (restored.ok()) {
+      EXPECT_EQ(restored->deleted, 1u);
+      break;
+    }
+    ASSERT_TRUE(backup::AbandonRestore(&site, 1000).ok());
+    EXPECT_THAT(ReadCollection(site, "changed"), AnyOf("ppp", "bbbb"))
+        << writes;
+    EXPECT_THAT(ReadCollection(site, "added"), AnyOf("ppp", "")) << writes;
+    site.hosts.Tick(100);  // the unused pages are collected
+    ASSERT_LT(writes, 100) << restored.status();
+  }
+  EXPECT_EQ(ReadCollection(site, "changed"), "bbbb");
+  EXPECT_EQ(ReadCollection(site, "added"), "");
 }
 
 TEST_F(BackupHostTest, NewestPointDoesNotResumeTheRestoreOfAnother) {
