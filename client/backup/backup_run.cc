@@ -127,6 +127,25 @@ absl::Status BackupRun::CheckRelated(const kv::ClusterFacts& facts) {
                    "URL, or pass --new-cluster to back up this cluster there"));
 }
 
+// A restored copy looks like the replacement of a lost cluster until the
+// original saves its next point.
+absl::Status BackupRun::CheckStillRelated() {
+  if (options_.new_cluster) return absl::OkStatus();
+  const absl::StatusOr<Catalog> catalog = job_.repository->List();
+  if (!catalog.ok()) return catalog.status();
+  std::vector<FileName> others = catalog->Points();
+  for (const ActiveChain& one : chains_) {
+    std::erase_if(others, [&one](const FileName& point) {
+      return point.chain == FolderOf(one.writer.chain().last.name);
+    });
+  }
+  if (std::exchange(other_points_, others.size()) == others.size()) {
+    return absl::OkStatus();
+  }
+  return CheckNotACopy(job_.repository, *catalog,
+                       chains_.back().writer.chain().head.generation);
+}
+
 // A wrong prefix or key must not disturb the subscription, so the files are
 // read first. The name's last holder may add more until it is acquired.
 absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
@@ -333,7 +352,7 @@ absl::Status BackupRun::CommitIfDue() {
 // Work that blocks, at the time when the next point is farthest away.
 absl::Status BackupRun::AfterPoint() {
   if (cluster_.now() < list_at_ && !job_.prune_is_due) return absl::OkStatus();
-  absl::Status status;
+  absl::Status status = CheckStillRelated();
   for (const ActiveChain& one : chains_) {
     if (status.ok()) status = job_.repository->CheckPresent(one.writer.chain());
   }
@@ -420,11 +439,13 @@ absl::Status BackupRun::EndCheck() {
     }
     return Mismatch(*check_);
   }
+  absl::Status status = has_points ? absl::OkStatus() : CheckStillRelated();
+  if (!status.ok()) return status;
   if (!continuous_ || !has_points || doubted) contents.point = check_->cut();
   // The older chain ends here. Its last point is at least as new as this one.
   const bool replaces = chains_.size() > 1;
   if (replaces) chains_.pop_front();
-  absl::Status status = Commit(&newest, std::move(contents));
+  status = Commit(&newest, std::move(contents));
   if (!status.ok()) return status;
   job_.result.keys = check_->of_files().all.keys;
   job_.result.bytes = check_->bytes();

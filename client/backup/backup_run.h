@@ -64,6 +64,7 @@ class BackupRun {
 
   bool IsDatedAhead(const kv::ClusterFacts& facts) const;
   absl::Status CheckRelated(const kv::ClusterFacts& facts);
+  absl::Status CheckStillRelated();
   absl::StatusOr<Resumption> PlanAndAcquire(const kv::ClusterFacts& facts);
   absl::Status Start();
   void BeginChain(const Cut& start);
@@ -104,6 +105,7 @@ class BackupRun {
   std::optional<Cut> point_;            // it waits for its events
   std::optional<ChainCheck> check_;     // of the newest chain
   std::vector<FileName> lone_notices_;  // of earlier runs
+  size_t other_points_ = 0;  // outside `chains_`, at CheckStillRelated()
   bool all_replicas_count_ = false;
   bool doubts_history_ = false;  // until the next comparison
   bool can_close_ =

@@ -95,25 +95,24 @@ std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
 }
 
 // Whether a cluster that was in the backup before this one, whose generations
-// are `own`, has saved a point after this one's last. Then this one is a copy.
+// are `own`, has saved a point since this one began its newest chain.
 bool OriginalHasContinued(const std::vector<ChainInfo>& chains,
                           const std::set<uint64_t>& own) {
   uint64_t first = UINT64_MAX;
-  uint64_t last = 0;
+  uint64_t newest = 0;
   for (const ChainInfo& chain : chains) {
-    if (chain.points == 0 || !own.contains(chain.generation)) continue;
-    first = std::min(first, chain.first_point->number);
-    last = std::max(last, chain.last_point->number);
+    if (!own.contains(chain.generation)) continue;
+    first = std::min(first, chain.first_number);
+    newest = std::max(newest, chain.first_number);
   }
   std::set<uint64_t> before;
-  std::set<uint64_t> after;
   for (const ChainInfo& chain : chains) {
-    if (chain.points == 0 || chain.generation == 0) continue;
-    if (chain.first_point->number < first) before.insert(chain.generation);
-    if (chain.last_point->number > last) after.insert(chain.generation);
+    if (chain.points == 0 || chain.generation == 0 || newest == 0) continue;
+    if (chain.first_number < first) before.insert(chain.generation);
+    if (before.contains(chain.generation) && chain.last_point->number >= newest)
+      return true;
   }
-  return absl::c_any_of(after,
-                        [&](uint64_t one) { return before.contains(one); });
+  return false;
 }
 
 }  // namespace
@@ -151,6 +150,12 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   }
   plan.why_new_base = WhyChainEnds(*newest, info, facts);
   if (!plan.why_new_base.empty()) return plan;
+  status = CheckNotACopy(repository, *catalog, facts.generation);
+  if (absl::IsFailedPrecondition(status)) {
+    plan.why_new_base = "another cluster has saved restore points meanwhile";
+    return plan;
+  }
+  if (!status.ok()) return status;
 
   // Chains that were written together have saved the same events.
   if (info.mode == BackupMode::kContinuous && !newest->position.has_point &&
@@ -164,6 +169,18 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   }
   plan.chains.push_back({last[0].chain, *std::move(newest)});
   return plan;
+}
+
+absl::Status CheckNotACopy(Repository* repository, const Catalog& catalog,
+                           uint64_t generation) {
+  const auto chains = ListChains(repository, catalog);
+  if (!chains.ok() || !OriginalHasContinued(*chains, {generation})) {
+    return chains.status();
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      repository->storage().url(),
+      " holds the backup of another cluster, which still saves restore points "
+      "there; use another URL for this cluster"));
 }
 
 absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head,
@@ -198,16 +215,23 @@ absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
       cluster->environment().SurveyServers().earlier_generations;
   std::set<uint64_t> own(earlier.begin(), earlier.end());
   own.insert(facts.generation);
-  if (absl::c_any_of(own, [&](uint64_t one) { return saved.contains(one); }) &&
-      !OriginalHasContinued(*chains, own)) {
+  const bool is_copy = OriginalHasContinued(*chains, own);
+  if (!is_copy &&
+      absl::c_any_of(own, [&](uint64_t one) { return saved.contains(one); })) {
     return false;
   }
   if (facts.restore.begun == 0) return true;
   const absl::StatusOr<kv::BackupAnswer> answer =
       cluster->Ask(kMetadataGroup, kv::RestoredFrom{{ids.begin(), ids.end()}});
-  if (absl::IsInvalidArgument(answer.status())) return false;
-  if (!answer.ok()) return answer.status();
-  return !answer->rejection.empty();
+  if (!answer.ok() && !absl::IsInvalidArgument(answer.status())) {
+    return answer.status();
+  }
+  if (answer.ok() ? !answer->rejection.empty() : is_copy) return true;
+  cluster->environment().OnWarning(absl::StrCat(
+      "this cluster takes over ", repository->storage().url(),
+      " from the cluster that it was restored from; if that cluster still "
+      "runs, stop this command and use another URL"));
+  return false;
 }
 
 }  // namespace kv739::backup

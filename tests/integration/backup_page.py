@@ -296,6 +296,10 @@ def changed(file: Path, content: bytes) -> Iterator[None]:
 
 
 def corrupt_a_backup(page: Page) -> None:
+    lost = max(Path(MAIN).iterdir())
+    succeeds(f"backup create {MAIN} --name main --keep-feed")
+    succeeds("set users/2 Bob")
+    save_point()
     file = max(Path(MAIN).glob("*/*.events"))
     data = file.read_bytes()
     for content in (data[:-1], data[:-1] + bytes([data[-1] ^ 1])):
@@ -317,6 +321,7 @@ def corrupt_a_backup(page: Page) -> None:
     prune = f"backup prune {MAIN} --keep 1s"
     wait_for("an old chain", lambda: report(prune + " --dry-run")["removed_chains"])
     check(report(prune)["removed_chains"] == [file.parent.name], file)
+    fails(prune, 0, f"{lost.name} is kept")
     check(report(f"backup verify {MAIN}")["good"], "the new chain is corrupt")
 
 

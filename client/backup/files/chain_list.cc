@@ -24,6 +24,7 @@ std::map<std::string, ListedChain> CountFiles(const Catalog& catalog) {
       chain.base.insert(file.name.ToString());
     if (file.name.IsManifest() && chain.first_manifest == nullptr) {
       chain.first_manifest = &file.name;
+      chain.info.first_number = file.name.number;
     }
     if (file.name.kind != FileName::Kind::kPoint) continue;
     if (chain.info.points++ == 0) chain.info.first_point = file.name;

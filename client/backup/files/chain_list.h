@@ -16,6 +16,7 @@ namespace kv739::backup {
 
 struct ChainInfo {
   std::string folder;
+  uint64_t first_number = 0;  // of its first manifest
   // None while the base is being copied.
   std::optional<FileName> first_point;
   std::optional<FileName> last_point;

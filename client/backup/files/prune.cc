@@ -74,11 +74,38 @@ class Pruner {
       }
     }
     if (series.empty() && !chains->empty()) return chains->back().error;
-    for (auto& [name, members] : series) {
-      absl::Status status = ChooseAmong(std::move(members));
+    for (const auto& [name, members] : series) {
+      absl::Status status = ChooseInSeries(members);
       if (!status.ok()) return status;
     }
     return absl::OkStatus();
+  }
+
+  // Nothing shows whether a cluster still runs, so a chain is replaced only by
+  // those that directly follow it and are of the same cluster. The chains that
+  // stay also show which cluster was first.
+  absl::Status ChooseInSeries(const std::vector<ChainInfo>& oldest_first) {
+    std::vector<ChainInfo> of_cluster;
+    for (const ChainInfo& chain : oldest_first) {
+      if (!of_cluster.empty() &&
+          of_cluster.back().generation != chain.generation) {
+        NoteOtherCluster(of_cluster.back());
+        absl::Status status = ChooseAmong(std::exchange(of_cluster, {}));
+        if (!status.ok()) return status;
+      }
+      of_cluster.push_back(chain);
+    }
+    return ChooseAmong(std::move(of_cluster));
+  }
+
+  void NoteOtherCluster(const ChainInfo& last) {
+    if (last.last_point && last.last_point->unix_ms >= Ago(options_.keep_ms)) {
+      return;
+    }
+    result_.warnings.push_back(absl::StrCat(
+        "chain ", last.folder,
+        " is kept, because the next chain is of another cluster or from after "
+        "a recovery; delete its directory when you no longer need it"));
   }
 
   // A chain becomes obsolete only by a newer one that is seen to be complete.

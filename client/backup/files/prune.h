@@ -25,16 +25,16 @@ struct PruneResult {
   uint64_t files = 0;  // also leftovers of runs that crashed a day ago or more
   uint64_t bytes = 0;
   uint64_t kept_chains = 0;
-  std::vector<std::string> warnings;  // about chains that cannot be read
+  std::vector<std::string> warnings;  // about old chains that are kept
   // Of PlanPrune(): the files to delete, one batch after the other.
   std::deque<std::vector<std::string>> batches;
 };
 
 // Removes whole chains, manifests first and the newest of them first. For each
-// name, it never removes the newest chain whose files matched the replicas, nor
-// a chain that is newer than that one and may still be written. A chain that
-// lacks a file does not count as the newest, and one that cannot be read is
-// kept. The next call finishes a call that was interrupted.
+// name and cluster, it never removes the newest chain whose files matched the
+// replicas, nor a chain that is newer than that one and may still be written. A
+// chain that lacks a file does not count as the newest, and one that cannot be
+// read is kept. The next call finishes a call that was interrupted.
 absl::StatusOr<PruneResult> Prune(Repository* repository,
                                   const PruneOptions& options);
 // Only marks the chains as pruned, for a caller that cannot block for long.

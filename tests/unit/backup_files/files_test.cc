@@ -883,6 +883,21 @@ TEST_F(BackupFiles, PruneKeepsTheLastGoodChainOfEachName) {
   EXPECT_THAT(result.warnings[0], testing::HasSubstr("is missing"));
 }
 
+TEST_F(BackupFiles, PruneReplacesNoChainWithThatOfAnotherCluster) {
+  std::vector<std::string> folders;
+  for (const uint64_t generation : {1, 1, 2, 2, 1, 1}) {
+    ChainBuilder chain(&repository_, kNoon + folders.size() * kHour);
+    chain.number = List().HighestNumber() + 1;
+    chain.head.generation = generation;
+    WriteSampleChain(&chain);
+    folders.push_back(chain.folder);
+  }
+  const PruneResult result = Prune(&repository_, {kNoon + kDay}).value();
+  EXPECT_EQ(Folders(), (std::set{folders[1], folders[3], folders[5]}));
+  ASSERT_EQ(result.warnings.size(), 2);
+  EXPECT_THAT(result.warnings[1], testing::HasSubstr(folders[3]));
+}
+
 TEST_F(BackupFiles, AChainThatDifferedFromTheReplicasReplacesNoOther) {
   AddChain(kNoon);
   ChainBuilder wrong = AddChain(kNoon + kHour);

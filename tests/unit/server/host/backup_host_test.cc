@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"
 #include "client/backup/files/chain_list.h"
@@ -386,6 +387,51 @@ TEST_F(BackupHostTest, ACloneDoesNotContinueTheBackupOfALiveCluster) {
   ASSERT_TRUE(Create(production).ok());
   EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
   EXPECT_TRUE(Create(production).ok());
+}
+
+TEST_F(BackupHostTest, ACloneThatFollowsStopsWhenTheOriginalContinues) {
+  BackupSite production(1, 1);
+  ASSERT_TRUE(Create(production).ok());
+  BackupSite clone(2, 1);
+  ASSERT_TRUE(Restore(clone).ok());
+  size_t waits = 0;
+  clone.on_wait = [&] {
+    if (clone.points.size() == 1 && production.points.size() == 1) {
+      EXPECT_THAT(clone.lines, ::testing::Contains(HasSubstr("takes over")));
+      EXPECT_TRUE(Create(production).ok());
+    }
+    clone.stopped = ++waits > 5000 ||
+                    absl::StrContains(clone.lines.back(), "--new-cluster");
+  };
+  ASSERT_TRUE(
+      backup::FollowBackup(&clone, &repository_, &scratch_, options_).ok());
+  EXPECT_THAT(clone.lines, ::testing::Contains(HasSubstr("still saves")));
+  EXPECT_LE(clone.points.size(), 8u);
+  clone.on_wait = nullptr;
+  clone.stopped = false;
+  EXPECT_THAT(clone.StatsOf(0).backup.named.at(0).holder, HasSubstr("refuses"));
+  EXPECT_TRUE(Create(production).ok());
+
+  // The original is lost after all.
+  options_.new_cluster = true;
+  ASSERT_TRUE(Create(clone).ok());
+  options_.new_cluster = false;
+  EXPECT_TRUE(Create(clone).ok());
+}
+
+TEST_F(BackupHostTest, ACloneSavesNoPointIfTheOriginalContinuesDuringItsCopy) {
+  BackupSite production(1, 1);
+  options_.keep_feed = true;
+  ASSERT_TRUE(Create(production).ok());
+  BackupSite clone(2, 1);
+  ASSERT_TRUE(Restore(clone).ok());
+  clone.on_wait = [&] {
+    if (repository_.List()->LastManifests().size() == 2) {
+      EXPECT_TRUE(Create(production).ok());
+    }
+  };
+  EXPECT_THAT(Create(clone).status().message(), HasSubstr("still saves"));
+  EXPECT_TRUE(clone.points.empty());
 }
 
 TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
