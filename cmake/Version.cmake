@@ -4,6 +4,7 @@
 set(KV739_VERSION_SOURCE ${PROJECT_BINARY_DIR}/generated/version.cc)
 add_custom_target(kv739_version_source
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${KV739_VERSION_SOURCE} -DVERSION=${PROJECT_VERSION}
+          -DPRERELEASE=${KV739_PRERELEASE}
           -DSOURCE=${PROJECT_SOURCE_DIR} -P ${PROJECT_SOURCE_DIR}/cmake/WriteVersion.cmake
   BYPRODUCTS ${KV739_VERSION_SOURCE}
   COMMENT "Noting the git revision")

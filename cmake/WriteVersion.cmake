@@ -6,12 +6,17 @@ execute_process(COMMAND git -C ${SOURCE} describe --always --dirty --abbrev=12 -
 if(NOT REVISION)
   set(REVISION unknown)
 endif()
+# Programs parse "N.N.N (TEXT)", so a prerelease is named within the parentheses.
+if(PRERELEASE)
+  set(PRERELEASE "${VERSION}-${PRERELEASE}, ")
+endif()
 file(WRITE ${OUTPUT}.new "#include \"kv739/version.h\"
 
 namespace kv739 {
 
 const char kVersion[] = \"${VERSION}\";
 const char kGitRevision[] = \"${REVISION}\";
+const char kFullVersion[] = \"${VERSION} (${PRERELEASE}${REVISION})\";
 
 }  // namespace kv739
 ")

@@ -46,6 +46,22 @@ groups:
           summary: "group {{ $labels.group }} is one failure from stopping; run kv739 status to see its missing voters"
           runbook: docs/operating/runbooks.md#kv739groupatrisk
 
+      - alert: Kv739MemberImpaired
+        expr: max by (job, member, reason) (kv739_member_impaired) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} runs but does not do its work ({{ $labels.reason }}); run kv739 status"
+          runbook: docs/operating/runbooks.md#kv739memberimpaired
+
+      - alert: Kv739Stranger
+        expr: max by (job, host) (kv739_stranger) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "host {{ $labels.host }} runs a server of another cluster, or a copy of a member; run kv739 status"
+          runbook: docs/operating/runbooks.md#kv739stranger
+
       # A group whose servers are all down has no series left, so the rule above
       # cannot see it. Its slots are missing from the sum of all 4096. The range
       # covers slots that move between the scrapes of their two groups.

@@ -241,6 +241,8 @@ class Core {
   // True once for each period in which this leader's disk has delayed its
   // group.
   bool TakeSlowDisk();
+  // True once after this leader has handed over because its disk alone stalled.
+  bool TakeDiskStall() { return std::exchange(stalled_alone_, false); }
 
   // ---- output ----
 
@@ -447,6 +449,7 @@ class Core {
   uint64_t stalled_ticks_ = 0;     // since then, with a write under way
   bool fit_ = true;
   bool has_counted_ = false;
+  bool stalled_alone_ = false;
   uint64_t dropped_ = 0;
   std::optional<Contradiction> contradiction_;
   uint64_t contradicted_at_ = 0;  // first

@@ -18,6 +18,7 @@ void Core::TickDiskStall() {
   ++stalled_ticks_;
   if (stalled_ticks_ == options_.election_timeout_ticks) {
     KV739_PROBE(raft_leader_disk_stalls);
+    stalled_alone_ = log_.committed() > log_.durable();
     // It may fail; then the second timeout decides.
     if (const NodeId target = BestTransferTarget()) {
       TransferLeadership(target).IgnoreError();

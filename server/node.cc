@@ -974,8 +974,8 @@ void NodeImpl::Serve() {
   }
   rpc_->Start(host_.get(), host_->snapshots());
   LogInfo(
-      EventType::kServer, "kv739d ", kVersion, " (", kGitRevision,
-      ") listening on ", address_, ", metrics on port ", metrics_->port(),
+      EventType::kServer, "kv739d ", kFullVersion, " listening on ", address_,
+      ", metrics on port ", metrics_->port(),
       http_ == nullptr ? "" : absl::StrCat(", HTTP on port ", http_->port()),
       " (bound to ", absl::StrJoin(rpc_->listening(), ", "), ")");
   SeekMaps();

@@ -94,10 +94,6 @@ int kv739_last_error_reason_at(size_t index) {
                                           : KV739_REASON_NONE;
 }
 
-const char* kv739_version(void) {
-  static const std::string text =
-      std::string(kv739::kVersion) + " (" + kv739::kGitRevision + ")";
-  return text.c_str();
-}
+const char* kv739_version(void) { return kv739::kFullVersion; }
 
 }  // extern "C"

@@ -35,9 +35,7 @@ std::vector<std::string> VerbsOf(const CLI::App& app) {
   return verbs;
 }
 
-std::string VersionLine() {
-  return absl::StrCat("kv739 ", kVersion, " (", kGitRevision, ")");
-}
+std::string VersionLine() { return absl::StrCat("kv739 ", kFullVersion); }
 
 // With the global options, and no verbs yet.
 std::unique_ptr<Command> NewParser(bool in_shell, Options* options) {

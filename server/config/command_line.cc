@@ -438,8 +438,6 @@ std::string HelpText() {
   return absl::StrCat(text, "\n", app->get_footer(), "\n");
 }
 
-std::string VersionText() {
-  return absl::StrCat("kv739d ", kVersion, " (", kGitRevision, ")");
-}
+std::string VersionText() { return absl::StrCat("kv739d ", kFullVersion); }
 
 }  // namespace kv739::server

@@ -382,6 +382,7 @@ bool Loop::IsGoodLeader(raft::NodeId peer) const {
 void Loop::GiveWay(Turn& turn) {
   for (Replica* replica : active_) {
     if (replica->TakeSlowDisk()) health_->NoteSlowDisk();
+    if (replica->TakeDiskStall()) health_->NoteObstacle();
   }
   if (!health_->HasTrouble()) return;
   for (const auto& replica : replicas_) {

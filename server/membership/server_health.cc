@@ -109,12 +109,19 @@ bool ServerHealth::IsObstacle(const std::vector<raft::NodeId>& voters) {
     if (slow_disk_until_ <= now_ &&
         (complaining == 0 || 2 * complaining < others))
       return false;
-    KV739_PROBE(server_is_the_obstacle);
+  }
+  KV739_PROBE(server_is_the_obstacle);
+  NoteObstacle();
+  return true;
+}
+
+void ServerHealth::NoteObstacle() {
+  {
+    const std::lock_guard lock(mutex_);
     if (!obstacles_.insert_or_assign(self_, now_ + kObstacleSeconds).second)
-      return true;
+      return;
   }
   TellObstacle();
-  return true;
 }
 
 void ServerHealth::TellObstacle() {

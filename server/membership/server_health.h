@@ -46,11 +46,13 @@ class ServerHealth : public std::enable_shared_from_this<ServerHealth> {
   void OnMessage(raft::NodeId from, NodeMessage::Kind kind);
   // As raft::Core::TakeSlowDisk() has found.
   void NoteSlowDisk();
+  // Tells the peers to leave this server out when they choose leaders.
+  void NoteObstacle();
 
   // False if IsObstacle() is false for all voters.
   bool HasTrouble() const;
   // Whether this server, which leads these voters, should hand over. If so, it
-  // tells its peers.
+  // calls NoteObstacle().
   bool IsObstacle(const std::vector<raft::NodeId>& voters);
   bool WasObstacle(raft::NodeId peer) const;
   HealthStats Stats() const;

@@ -82,6 +82,7 @@ class Replica {
   void HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits);
   LeaderBalance::Group BalanceView() const;
   bool TakeSlowDisk() { return core_->TakeSlowDisk(); }
+  bool TakeDiskStall() { return core_->TakeDiskStall(); }
   // Of a leader, once a second while its server has trouble: hands over if it
   // is the obstacle, and stays if no voter `suits`.
   void GiveWay(ServerHealth* health,

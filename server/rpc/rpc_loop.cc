@@ -101,8 +101,6 @@ void RpcLoop::SetNextTick() {
   if (gpr_time_cmp(tick_due_at_, now) < 0) tick_due_at_ = now;
 }
 
-// The tick is the deadline of the wait: an alarm of gRPC's would wake two of
-// its timer threads for each.
 absl::Status RpcLoop::CheckCluster(grpc::ServerContext* context) {
   const auto named = context->client_metadata().find(kClusterMetadata);
   if (named == context->client_metadata().end()) return absl::OkStatus();
@@ -113,6 +111,8 @@ absl::Status RpcLoop::CheckCluster(grpc::ServerContext* context) {
   return absl::UnavailableError("the server " + kv::DescribeStranger(own));
 }
 
+// The tick is the deadline of the wait: an alarm of gRPC's would wake two of
+// its timer threads for each.
 void RpcLoop::Run() {
   using Queue = grpc::CompletionQueue;
   const gpr_timespec past = gpr_inf_past(GPR_CLOCK_MONOTONIC);

@@ -41,6 +41,7 @@ bool MaySync() {
     nanosleep(&pause, nullptr);
     mode = static_cast<ShimMode>(control->mode.load());
   }
+  if (mode == ShimMode::kSlow) usleep(300'000);
   if (mode == ShimMode::kFail) return false;
   auto once = static_cast<uint32_t>(ShimMode::kFailOnce);
   return mode != ShimMode::kFailOnce ||

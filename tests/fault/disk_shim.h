@@ -17,6 +17,7 @@ enum class ShimMode : uint32_t {
   kFailOnce = 1,  // the next sync fails with EIO, and the ones after it do not
   kFail = 2,      // every sync fails
   kStall = 3,     // syncs wait until the mode is another
+  kSlow = 4,      // every sync takes 300 ms
 };
 // A sync is fsync, fdatasync, or a write to a file opened with O_DSYNC.
 struct ShimControl {

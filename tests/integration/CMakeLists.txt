@@ -122,6 +122,14 @@ foreach(case Alone Compatibility Growth)
 endforeach()
 set_tests_properties(single_server_growth PROPERTIES LABELS "integration;long")
 
+foreach(case Identity Health)
+  string(TOLOWER ${case}_test name)
+  add_test(NAME ${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/identity_and_health.py --build ${PROJECT_BINARY_DIR} ${case})
+  set_tests_properties(${name} PROPERTIES LABELS integration TIMEOUT 400
+    SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endforeach()
+
 # The adapters of interfaces.py for C and C++.
 add_executable(interface_program_c interface_program.c)
 add_executable(interface_program_cpp interface_program.cc)

@@ -61,6 +61,13 @@ class Case(fixture.Case):
 
 
 class Alone(Case):
+    def test_reads_with_leases(self) -> None:
+        (self.home / "leases.yaml").write_text("raft.read_leases: true\n")
+        self.start_single("--settings leases.yaml")
+        self.expect("kv739 put a 1")
+        for _ in range(20):
+            self.expect("kv739 get a", "1")
+
     def test_serves_and_resumes(self) -> None:
         self.expect("kv739d", "--single", 2)
         self.expect("kv739 get a", "kv739d --single", 2)

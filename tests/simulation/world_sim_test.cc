@@ -88,6 +88,14 @@ TEST_F(WorldTest, StrangersAndObstacles) {
   EXPECT_EQ(all.obstacles_checked, 2u);
 }
 
+// Its syncs outlast an election timeout, so it never leads for five seconds.
+TEST_F(WorldTest, BalancingLeavesOutAServerWhoseDiskStalled) {
+  Options options{.seed = 10, .seconds = 40};
+  options.without.set();
+  options.with.set(static_cast<size_t>(Fault::kSlowSyncs));
+  EXPECT_EQ(Run(options).obstacles_checked, 1u);
+}
+
 // A write that a move releases starts to wait for an intent. That changes the
 // replica's list of interceptors while it is being visited.
 TEST_F(WorldTest, AReleasedWriteMayWaitForATransaction) {

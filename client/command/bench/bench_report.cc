@@ -211,7 +211,7 @@ nlohmann::ordered_json ToJson(const Report& report) {
           LatencyJson(stats.latency[kind], report.seconds);
     }
   }
-  Json json = {{"version", absl::StrCat(kVersion, " (", kGitRevision, ")")},
+  Json json = {{"version", std::string(kFullVersion)},
                {"started", report.started},
                {"machine", MachineJson()},
                {"settings", SettingsJson(report)},

@@ -9,6 +9,8 @@ extern const char kVersion[];
 // "1a2b3c4d", with "-dirty" behind it when the tree held uncommitted changes;
 // "unknown" when built outside a git checkout.
 extern const char kGitRevision[];
+// "0.4.0 (REVISION)", or "0.5.0 (0.5.0-dev, REVISION)" before a release.
+extern const char kFullVersion[];
 
 }  // namespace kv739
 

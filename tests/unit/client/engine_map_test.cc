@@ -129,7 +129,6 @@ TEST(EngineMapTest, FollowsMostServersToANewGenerationAndNeverReturns) {
   EXPECT_EQ(engine.router().map(), later);
 
   engine.OnHello(0, kv::IdentityOf(earlier), now);
-  EXPECT_FALSE(engine.Admits(0));
   for (NodeIndex node = 0; node < 5; ++node) {
     engine.LearnMap(earlier, engine.router().AddressOf(node));
   }

@@ -30,8 +30,7 @@ void ExpectUsage(std::vector<std::string> words, const std::string& why) {
 TEST(Arguments, VersionAndHelp) {
   const Ran version = RunCommand({"--version"});
   EXPECT_EQ(version.exit, kOk);
-  EXPECT_EQ(version.out,
-            std::string("kv739 ") + kVersion + " (" + kGitRevision + ")\n");
+  EXPECT_EQ(version.out, std::string("kv739 ") + kFullVersion + "\n");
   EXPECT_EQ(version.out, std::string("kv739 ") + kv739_version() + "\n");
   for (const auto& words :
        {std::vector<std::string>{"--help"}, {"help"}, {"-h"}}) {

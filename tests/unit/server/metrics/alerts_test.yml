@@ -5,6 +5,35 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  # Two servers report the same, which gives one alert each. C lags only briefly.
+  - interval: 15s
+    input_series:
+      - series: kv739_stranger{job="kv739", instance="A", host="H"}
+        values: 1x20
+      - series: kv739_stranger{job="kv739", instance="C", host="H"}
+        values: 1x20
+      - series: kv739_member_impaired{job="kv739", instance="A", member="B", reason="unreachable"}
+        values: 1x20
+      - series: kv739_member_impaired{job="kv739", instance="C", member="B", reason="unreachable"}
+        values: 1x20
+      - series: kv739_member_impaired{job="kv739", instance="A", member="C", reason="behind"}
+        values: _x10 1 1 1
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: Kv739Stranger
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, host: H}
+            exp_annotations:
+              summary: host H runs a server of another cluster, or a copy of a member; run kv739 status
+              runbook: docs/operating/runbooks.md#kv739stranger
+      - eval_time: 3m
+        alertname: Kv739MemberImpaired
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, member: B, reason: unreachable}
+            exp_annotations:
+              summary: B runs but does not do its work (unreachable); run kv739 status
+              runbook: docs/operating/runbooks.md#kv739memberimpaired
+
   # A leader, A, with two followers: B keeps up, C has stopped at entry 1000.
   # A's disk fills up. B applies nothing from the fifth minute on.
   - interval: 15s

@@ -46,6 +46,16 @@ TEST_F(ReadinessTest, DependsOnGroupsThatHaveSlots) {
   EXPECT_THAT(Reasons(), SizeIs(2));
 }
 
+TEST_F(ReadinessTest, NeedsAWayToTheLeader) {
+  const raft::NodeId leader = map_->groups[0].members[1];
+  host_.replicas[0].core.soft.leader = leader;
+  host_.health.unreachable[leader] = "no connection";
+  EXPECT_THAT(Reasons(),
+              ElementsAre(HasSubstr("cannot connect to the leader")));
+  server_.forwards_to = [](raft::NodeId) { return true; };
+  EXPECT_THAT(Reasons(), IsEmpty());
+}
+
 TEST_F(ReadinessTest, AReplacementIsReadyWhenItVotes) {
   const auto waits = ElementsAre(HasSubstr("does not vote yet"));
   ReplicaStats voter = host_.replicas[0];

@@ -43,8 +43,7 @@ TEST(RetreatTest, OnlyThoseWhoCanTakeOver) {
   Retreat retreat;
   raft::CoreStatus status = Leader();
   status.peers[0].learner = true;
-  status.peers[1].recently_active = false;
-  status.peers[2].needs_snapshot = true;
+  status.peers[1].behind = status.peers[2].behind = true;
   status.peers[3].match = Index();  // has nothing yet
   EXPECT_FALSE(retreat.Next(status, 1));
 }
