@@ -85,7 +85,9 @@ void Engine::TurnAwayIfStranger(NodeIndex node) {
 }
 
 void Engine::AskForHellos(raft::GroupId group) {
-  if (router_.cluster()) return;
+  // If the cluster is known, the first hellos only help to find the leader.
+  const bool votes = !router_.cluster();
+  if (!votes && !asked_.empty()) return;
   // When no server was reached, all are asked again: they may start together.
   if (!connected_ && vote_.empty() && awaited_.empty()) asked_.clear();
   const auto ask = [this](NodeIndex node) {
@@ -99,6 +101,8 @@ void Engine::AskForHellos(raft::GroupId group) {
   for (size_t n = 0; n < router_.MemberCount(group); ++n) {
     ask(*router_.Member(group, n));
   }
+  if (!votes) return;
+  if (map_under_way_ && map_asked_) ask(*map_asked_);
   for (const NodeIndex node : router_.sources()) ask(node);
 }
 

@@ -53,6 +53,9 @@ void Core::Campaign(RoleReason reason) {
 void Core::PeerGone(NodeId peer) {
   const bool watched = !AllPeers([&](NodeId id) { return id != peer; });
   if (quiet_ && watched && !KV739_PLANTED(Q1_quiet_and_deaf)) Wake(peer);
+  if (auto* leader = std::get_if<Leader>(&role_)) {
+    if (Progress* known = leader->Find(peer)) known->Left();
+  }
   auto* follower = std::get_if<Follower>(&role_);
   if (follower == nullptr || follower->leader != peer || !peer) return;
   if (LeasesKept() && !KV739_PLANTED(R4_promise_ends_with_the_connection)) {

@@ -11,12 +11,15 @@ namespace kv739::raft {
 
 // A member counts if it has what was committed a second ago: the group could
 // then lose another one without a pause. Status, metrics, readiness and the
-// choice of a new leader all use this.
+// choice of a new leader all use this. After a restart, however quick, it also
+// needs all that it has missed.
 bool Core::Counts(const Progress& peer) const {
   if (now_ - peer.last_heard() >= options_.election_timeout_ticks) return false;
   if (KV739_PLANTED(I3_member_counts_by_answering)) return true;
   return peer.state() != Progress::State::kSnapshot &&
-         peer.match() >= std::get<Leader>(role_).commits.front().second;
+         peer.match() >=
+             std::max(peer.missed(),
+                      std::get<Leader>(role_).commits.front().second);
 }
 
 // The timers pause instead of starting again, so that a leader that has really
@@ -44,6 +47,7 @@ void Core::TickHealth() {
   while (commits.size() > 1 && commits[1].first + second <= now_) {
     commits.pop_front();
   }
+  for (Progress& peer : leader.peers) peer.NoteCommit(log_.committed());
 
   const uint32_t too_long = (second + 19) / 20;  // 50 ms
   DiskWaits& disk = leader.disk;

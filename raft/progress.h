@@ -71,7 +71,14 @@ class Progress {
   const Inflights& inflights() const { return inflights_; }
   // The tick at which the follower was last heard of.
   uint64_t last_heard() const { return last_heard_; }
-  void Heard(uint64_t now) { last_heard_ = now; }
+  void Heard(uint64_t now) {
+    last_heard_ = now;
+    away_ = false;
+  }
+  // Its connection has ended. Until it is heard again, it misses each commit.
+  void Left() { away_ = true; }
+  void NoteCommit(Index commit) { missed_ = away_ ? commit : missed_; }
+  Index missed() const { return missed_; }
   // Kept by raft/holding_back.cc.
   Pace& pace() { return pace_; }
   const Pace& pace() const { return pace_; }
@@ -129,6 +136,8 @@ class Progress {
   bool fetching_ = false;
   bool snapshot_under_way_ = false;
   bool answered_ = true;  // since the last heartbeat tick
+  bool away_ = false;
+  Index missed_;
   Index match_;
   Index next_;
   uint64_t last_heard_;

@@ -106,6 +106,11 @@ absl::Status PeerConnection::Greet(const PeerIdentity& identity) {
     Attach();
     return absl::OkStatus();
   }
+  if (const auto older =
+          std::exchange(claimed_->caller, weak_from_this()).lock();
+      older != nullptr && !older->confirmed()) {
+    older->End(absl::AbortedError("replaced by a newer connection"));
+  }
   PeerIdentity own = own_;
   own.to = identity.from;
   OutgoingFrame hello(EncodeHelloPayload(own));
@@ -134,13 +139,18 @@ void PeerConnection::Attach() {
   Announce(/*anyway=*/false);
 }
 
-void PeerConnection::Hold(const Frame& frame) {
-  const std::string payload(frame.payload);
-  held_.emplace(payload, frame.map_epoch);
+bool PeerConnection::VerifyOrHold(const Frame& frame) {
+  std::string payload(frame.payload);
   if (read_batch_.ParseFromString(payload))
     their_process_ = read_batch_.process();
+  their_epoch_ = ~frame.map_epoch;  // differs, so the owner is told
+  if (owner_->Verify(shared_from_this())) {
+    Attach();
+    return true;
+  }
+  held_.emplace(std::move(payload), frame.map_epoch);
   owner_->poller()->Change(watch_, stream_.fd(), 0);
-  owner_->Verify(shared_from_this());
+  return false;
 }
 
 void PeerConnection::Resume() {
@@ -152,7 +162,6 @@ void PeerConnection::Resume() {
     WantWrites(!queue_.empty());
   }
   Attach();
-  their_epoch_ = ~map_epoch;  // differs: is told of now
   absl::Status status = OnFrame({FrameType::kBatch, map_epoch, payload});
   if (status.ok()) status = TakeFrames();
   if (!status.ok()) return End(status);
@@ -286,10 +295,7 @@ absl::Status PeerConnection::OnFrame(const Frame& frame) {
   if (claimed_ == nullptr) {
     return absl::InvalidArgumentError("messages before the hello frame");
   }
-  if (link_ == nullptr) {
-    Hold(frame);
-    return absl::OkStatus();
-  }
+  if (link_ == nullptr && !VerifyOrHold(frame)) return absl::OkStatus();
   link_->received_bytes += kFrameHeaderBytes + frame.payload.size();
   HearEpoch(frame.map_epoch);
   return Receive(frame.payload);

@@ -78,8 +78,8 @@ class PeerConnection : public Poller::Watcher,
         absl::string_view remote_host) = 0;
     virtual uint64_t process() const = 0;
     virtual absl::Duration heartbeat_interval() const = 0;
-    // Calls Resume() or End() of the connection, later.
-    virtual void Verify(std::shared_ptr<PeerConnection> connection) = 0;
+    // True admits it now. Otherwise its Resume() or End() is called later.
+    virtual bool Verify(std::shared_ptr<PeerConnection> connection) = 0;
     virtual void OnBacklog(raft::NodeId from) = 0;
     // Messages of groups, for the end of the turn.
     virtual void AddMessages(raft::NodeId from,
@@ -162,7 +162,7 @@ class PeerConnection : public Poller::Watcher,
   absl::Status Greet(const PeerIdentity& identity);
   void Attach();
   // Of the accepting side, at the first batch.
-  void Hold(const Frame& frame);
+  bool VerifyOrHold(const Frame& frame);
   void OnHeartbeat() { backlog_at_ = heard_at_ + 2 * heartbeat_nanos_; }
   void NoteBacklog();
   void HearEpoch(uint64_t map_epoch);

@@ -65,6 +65,7 @@ class PeerLink {
   bool Detach(const PeerConnection* connection);
 
   uint64_t process = 0;  // of the last connection that was admitted
+  std::weak_ptr<PeerConnection> caller;  // the one that waits to be admitted
 
   std::atomic<uint64_t> queue_bytes{0};
   std::atomic<uint64_t> sent_messages{0};

@@ -636,8 +636,11 @@ void TcpTransport::FindTarget(const PeerLink& link, bool with_tls,
       });
 }
 
-void TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
+bool TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
   const std::shared_ptr<PeerLink> link = connection->claimed();
+  if (!NeedsProbe({connection->process()}, link->process) &&
+      Find(link->id()) == link)
+    return true;
   const std::string host = RemoteHostOf(connection->fd());
   const auto decide = [this, connection, link,
                        host](const absl::Status& found) {
@@ -655,10 +658,6 @@ void TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
     poller_->After(kLookInterval,
                    [connection, found] { connection->End(found); });
   };
-  if (!NeedsProbe({connection->process()}, link->process)) {
-    poller_->Post([decide] { decide(absl::OkStatus()); });
-    return;
-  }
   FindTarget(*link, connection->has_tls(), [=, this](ProbeTarget target) {
     target.process = connection->process();
     const bool on_members_host = std::ranges::any_of(
@@ -673,6 +672,7 @@ void TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
       return admit(absl::OkStatus());
     ProbeHello(poller_, std::move(target), admit);
   });
+  return false;
 }
 
 void TcpTransport::Probe(raft::NodeId peer, ProbeDone done) {

@@ -147,7 +147,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   absl::Duration heartbeat_interval() const override {
     return options_.heartbeat_interval;
   }
-  void Verify(std::shared_ptr<PeerConnection> connection) override;
+  bool Verify(std::shared_ptr<PeerConnection> connection) override;
   void OnBacklog(raft::NodeId from) override {
     handler_.load()->OnPeerBacklog(from);
   }

@@ -112,6 +112,7 @@ class Network:
             for name, text in files.items():
                 (cluster.home / name).write_text(text)
                 subprocess.run(["mount", "--bind", cluster.home / name, f"/etc/{name}"], check=True)
+                cluster.callback(subprocess.run, ["umount", "--lazy", f"/etc/{name}"])
             self.configure([], "link add name br0 type bridge",
                            f"address add {GATEWAY}/24 dev br0", "link set br0 up")
         except subprocess.CalledProcessError as error:

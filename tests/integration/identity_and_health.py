@@ -166,11 +166,12 @@ class Identity(Case):
         self.start_all()
         self.kill(2)
         shutil.copytree(self.home / "data2", self.home / "data3")
-        self.start(3, name=2)
         self.set(0, "key", "later")
+        self.start(3, name=2)
         self.await_problem(f"a stranger on host {self.hosts[3].address}")
         self.running[0].says(f"a stranger on host {self.hosts[3].address} claims to be")
-        self.assertEqual(self.metric(3, "kv739_peer_connected"), 0)
+        self.assertLess(self.metric(3, "kv739_last_log_index"),
+                        self.metric(0, "kv739_last_log_index"))
 
         # It is the member once the member's address leads to it.
         Network.configure(self.hosts[2].enter, "link set eth0 down")

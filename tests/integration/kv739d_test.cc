@@ -61,7 +61,8 @@ class Kv739d : public ::testing::Test {
 TEST_F(Kv739d, SaysWhatItIs) {
   const Result version = RunToEnd({"--version"});
   EXPECT_EQ(version.code, 0);
-  EXPECT_THAT(version.said, MatchesRegex("kv739d [0-9.]+ \\([0-9a-z-]+\\)\n"));
+  EXPECT_THAT(version.said,
+              MatchesRegex("kv739d [0-9.]+ \\([0-9a-z., -]+\\)\n"));
   const Result help = RunToEnd({"--help"});
   EXPECT_EQ(help.code, 0);
   EXPECT_THAT(help.said, HasSubstr("--listen HOST:PORT"));

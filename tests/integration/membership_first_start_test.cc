@@ -229,7 +229,7 @@ TEST_F(GrownClusterTest, ANewClusterReportsTheServersOfTheOldOne) {
   for (int i : {0, 1, 2}) {
     EXPECT_TRUE(Eventually([&] {
       return absl::StrContains(ReadFile(cluster().log_path(i)),
-                               "another cluster with the same id");
+                               "belongs to another cluster");
     })) << cluster().LogTails();
   }
   // The old servers have never met the third, so they would let it vote.

@@ -179,8 +179,8 @@ TEST_F(EngineTest, TheFirstOperationGoesToTheLeaderThatAHelloNames) {
   auto get = Submit(label::kGet, "k");
   const Effects first = engine_.TakeEffects();
   ASSERT_THAT(first.send, SizeIs(1));
-  ASSERT_THAT(first.connect, SizeIs(4));
-  const NodeIndex leader = first.connect.back();
+  ASSERT_THAT(first.connect, SizeIs(5));
+  const NodeIndex leader = (first.send[0] + 1) % 5;
   ASSERT_EQ(engine_.FirstGroup(first.send[0]), raft::GroupId(0));
   engine_.OnOtherLeader(first.send[0], raft::GroupId(0),
                         engine_.router().AddressOf(leader), now_);

@@ -69,6 +69,7 @@ struct FakeCluster::Server final : v1::Cluster::CallbackService,
     if (kind == Kind::kHangs) return new Hanging;
     absl::MutexLock lock(&transfer_mutex);
     *answer = *map;
+    answer->set_cluster_id(status.cluster_id());
     return Answer(context, grpc::Status::OK);
   }
   grpc::ServerUnaryReactor* TransferLeader(

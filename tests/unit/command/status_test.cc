@@ -298,8 +298,10 @@ TEST_F(StatusTest, WhatServersSayOfThemselvesCounts) {
   EXPECT_EQ(problems[0],
             cluster_->address(0) + " has a group without a leader");
   EXPECT_EQ(problems[1], cluster_->address(1) + " is stopping");
-  EXPECT_EQ(problems[2], cluster_->address(2) +
-                             " belongs to another cluster, 0000000000000005");
+  EXPECT_EQ(
+      problems[2],
+      cluster_->address(2) +
+          " belongs to another cluster, 0000000000000005-0000000000000000");
 }
 
 TEST_F(StatusTest, AMissingReplicaAndADeafPeerAreProblems) {

@@ -19,7 +19,6 @@ class HealthTest : public ::testing::Test {
   // Whether the leader finds its disk slow within a period in which its syncs
   // end every `own` ticks, and those of its followers every `others`.
   bool FindsSlowDisk(uint32_t own, uint32_t others) {
-    LogPosition written;
     bool slow = false;
     for (uint32_t tick = 1; tick <= 5 * second_; ++tick) {
       core_.Propose();
@@ -28,9 +27,9 @@ class HealthTest : public ::testing::Test {
         core_.Receive(peer, AppendEntriesResponse{
                                 core_->term(), true, core_->last_index(), {}});
       }
-      written = {core_->term(), core_->last_index()};
       while (core_->HasReady()) core_->TakeReady();
-      if (tick % own == 0) core_->Persisted(written);
+      if (tick % own == 0)
+        core_->Persisted({core_->term(), {core_->term(), core_->last_index()}});
       HearBoth();
       core_->Tick();
       slow = slow || core_->TakeSlowDisk();
@@ -52,6 +51,18 @@ TEST_F(HealthTest, AMemberCountsWhileItHasWhatWasCommittedASecondAgo) {
     HearBoth();
   }
   EXPECT_FALSE(core_->Status().peers[0].behind);
+  EXPECT_TRUE(core_->Status().peers[1].behind);
+  core_.AcknowledgeAll({3});
+  EXPECT_FALSE(core_->Status().peers[1].behind);
+}
+
+TEST_F(HealthTest, AfterAQuickRestartItNeedsAllThatItHasMissed) {
+  core_->PeerGone(NodeId(3));
+  core_.Propose();
+  core_.Turn();
+  core_.AcknowledgeAll({2});
+  core_.Ticks(1);
+  HearBoth();
   EXPECT_TRUE(core_->Status().peers[1].behind);
   core_.AcknowledgeAll({3});
   EXPECT_FALSE(core_->Status().peers[1].behind);

@@ -57,6 +57,7 @@ std::string FullScrape() {
   leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
   leader.namespaces = {{.name = "orders"}};
   stats.replicas = {leader};
+  stats.health.slow_disk = true;
   const SyncMonitor syncs;
   MetricsParts parts;
   parts.host = [&](absl::AnyInvocable<void(HostStats)> done) { done(stats); };
@@ -70,7 +71,8 @@ std::string FullScrape() {
                      .files_for_clients = 1,
                      .security = {.expires_unix = 1},
                      .token_expires_unix = 1,
-                     .groups_at_zone_risk = 0};
+                     .groups_at_zone_risk = 0,
+                     .strangers = {{"host", ""}}};
   };
   parts.namespaces = [] {
     return kv::Namespaces{{{"orders", "o/", true, 40, 50}}};

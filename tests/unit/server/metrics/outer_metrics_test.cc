@@ -98,6 +98,7 @@ std::map<std::string, double> Samples(const std::string& body) {
 
 HostStats FullStats() {
   HostStats stats;
+  stats.health.unreachable[raft::NodeId(2)] = "refused";
   ReplicaStats leader;
   leader.group = raft::GroupId(0);
   leader.core.soft = {raft::Role::kLeader, raft::Term(7), raft::NodeId(1)};
@@ -119,6 +120,7 @@ HostStats FullStats() {
     peer.match = raft::Index(match);
     peer.silent_ticks = silent;
     peer.recently_active = silent < 25;
+    peer.behind = !peer.recently_active;
     leader.core.peers.push_back(peer);
   };
   for (const uint64_t id : {1, 2, 3, 102, 103}) {
@@ -173,7 +175,8 @@ struct FakeNode {
                          .files_for_clients = 768,
                          .security = {.expires_unix = 9},
                          .token_expires_unix = 10,
-                         .groups_at_zone_risk = 2};
+                         .groups_at_zone_risk = 2,
+                         .strangers = {{"10.0.0.9", ""}}};
   std::function<void(absl::AnyInvocable<void(HostStats)>)> ask =
       [this](absl::AnyInvocable<void(HostStats)> done) { done(stats); };
   MetricsOptions options;

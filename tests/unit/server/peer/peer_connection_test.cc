@@ -40,7 +40,6 @@ class PeerConnectionTest : public ::testing::Test,
     ASSERT_EQ(send(far_.fd(), bytes.data(), bytes.size(), 0),
               static_cast<ssize_t>(bytes.size()));
     connection_->OnReady(EPOLLIN);
-    if (verifies_ && unverified_) std::exchange(unverified_, nullptr)->Resume();
   }
   // What has come so far, of frames.
   std::vector<FrameType> Heard() {
@@ -79,9 +78,7 @@ class PeerConnectionTest : public ::testing::Test,
   }
   uint64_t process() const override { return 5; }
   absl::Duration heartbeat_interval() const override { return absl::Hours(1); }
-  void Verify(std::shared_ptr<PeerConnection> connection) override {
-    unverified_ = std::move(connection);
-  }
+  bool Verify(std::shared_ptr<PeerConnection>) override { return verifies_; }
   void OnBacklog(NodeId) override {}
   void AddMessages(NodeId, std::vector<GroupMessage> messages) override {
     messages_ += messages.size();
@@ -100,7 +97,6 @@ class PeerConnectionTest : public ::testing::Test,
       std::make_shared<PeerLink>(NodeId(2), "other:1");
   Socket near_, far_;
   std::shared_ptr<PeerConnection> connection_;
-  std::shared_ptr<PeerConnection> unverified_;
   bool verifies_ = true;
   FrameParser parser_{kMaxFramePayload};
   uint64_t start_ = 0;
@@ -135,7 +131,6 @@ TEST_F(PeerConnectionTest, ACallerIsNotConnectedUntilItIsVerified) {
   Make(NodeId());
   connection_->Accept({7, NodeId(2), NodeId(1), 9});
   Say(EncodeFrame({FrameType::kBatch, 1, {}}));
-  ASSERT_NE(unverified_, nullptr);
   EXPECT_FALSE(link_->Connected());
   connection_->End(absl::FailedPreconditionError("a clone"));
   EXPECT_EQ(gone_, 0);
