@@ -29,7 +29,8 @@ constexpr Instant kStandInPause = 1 * kMillisecond;
 // timers of gRPC's then, too.
 constexpr std::chrono::seconds kIdleLook(1);
 // More unfinished TLS handshakes than a group has servers to lose suggest
-// overload. A connection that is only for the map then waits for a while.
+// overload. A connection that is only for the map then waits for a while, and
+// none is opened for a hello.
 constexpr int kBusyHandshakes = 3;
 constexpr Instant kMaxMapDelay = 3000 * kMillisecond;
 // Lines for the program's log that may wait for it; more are left out.
@@ -323,7 +324,9 @@ void Client::Perform(Effects effects) {
   while (true) {
     for (NodeIndex node : effects.disconnect) LinkTo(node)->Disconnect();
     for (NodeIndex node : effects.send) LinkTo(node)->Pump();
-    for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
+    if (!effects.connect.empty() && !HasManyHandshakes(/*or_spare=*/true)) {
+      for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
+    }
     if (effects.fetch_map) FetchMap(*effects.fetch_map, Now() + kMaxMapDelay);
     if (client_of_thread != this) TellThoseThatWait(&effects);
     if (effects.done.empty()) return;
@@ -648,12 +651,16 @@ void Client::OnRejected(NodeIndex node, const std::string& why) {
 
 // ---- the map ----
 
+bool Client::HasManyHandshakes(bool or_spare) {
+  return std::ranges::count_if(Links(), [or_spare](Link* link) {
+           return link->InHandshake(or_spare);
+         }) >= kBusyHandshakes;
+}
+
 void Client::FetchMap(NodeIndex node, Instant latest) {
   Link* const link = LinkTo(node);
-  const std::vector<Link*> links = Links();
   if (Now() >= latest || link->IsOpen() ||
-      std::count_if(links.begin(), links.end(),
-                    std::mem_fn(&Link::InHandshake)) < kBusyHandshakes) {
+      !HasManyHandshakes(/*or_spare=*/false)) {
     return link->AskMap(Now());
   }
   const std::lock_guard lock(mutex_);

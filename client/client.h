@@ -233,6 +233,7 @@ class Client final : public Runtime, private Link::Owner {
   // Timers may have changed: returns the thread to its short ticks.
   void NoteActivity() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WakeIfAsleep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasManyHandshakes(bool or_spare);
   // Asks `node` for the map: now, or from Tick() at `latest`.
   void FetchMap(NodeIndex node, Instant latest) ABSL_LOCKS_EXCLUDED(mutex_);
   Link* LinkTo(NodeIndex node) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -56,8 +56,9 @@ class Link {
   // Ends the connection; none is opened any more.
   virtual void Stop() = 0;
   virtual bool IsOpen() { return false; }
-  // A TLS connection that was asked for is waiting for its server.
-  virtual bool InHandshake() { return false; }
+  // A TLS connection is waiting for its server. One that nothing has needed
+  // yet counts only with `or_spare`.
+  virtual bool InHandshake(bool /*or_spare*/) { return false; }
 };
 
 }  // namespace kv739::client

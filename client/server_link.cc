@@ -331,8 +331,7 @@ void ServerLink::Tick(Instant now) {
         if (late->state == Connection::State::kOpen) {
           late->drain_by = now;  // a spare one, which must not send any more
           late->drained = true;
-        } else if (late->tls_generation != 0 && !late->spare &&
-                   rejection_.empty()) {
+        } else if (late->tls_generation != 0 && rejection_.empty()) {
           silent_ms = kConnectTimeoutMs * ++late->timeouts;
           continues = late->timeouts < kMaxHandshakeTimeouts;
         } else if (!next && late->why.empty()) {
@@ -888,10 +887,11 @@ bool ServerLink::IsOpen() {
          (grpc_ != nullptr && grpc_->HasCall());
 }
 
-bool ServerLink::InHandshake() {
+bool ServerLink::InHandshake(bool or_spare) {
   const std::lock_guard lock(mutex_);
   return connection_ != nullptr && connection_->tls_generation != 0 &&
-         !connection_->spare && connection_->state != Connection::State::kOpen;
+         (or_spare || !connection_->spare) &&
+         connection_->state != Connection::State::kOpen;
 }
 
 // ---- servers without frames ----

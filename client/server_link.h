@@ -60,7 +60,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   void Disconnect() override { CloseQuietly(/*only_if_unused=*/false); }
   void Stop() override;
   bool IsOpen() override;
-  bool InHandshake() override;
+  bool InHandshake(bool or_spare) override;
 
  private:
   struct Connection;

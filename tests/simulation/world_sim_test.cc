@@ -113,31 +113,6 @@ TEST_F(WorldTest, AnInterruptedBackupDoesNotRetryAfterItsExit) {
   EXPECT_GT(Run(options).points, 0u);
 }
 
-// An append meets an intent, which is resolved after a restore has begun.
-TEST_F(WorldTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
-  Options options;
-  options.seed = 35031709870982;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).abandoned, 0u);
-}
-
-// The first serials after the copies are put back are those of a move.
-TEST_F(WorldTest, AMoveDoesNotHideThatOlderCopiesWerePutBack) {
-  Options options;
-  options.seed = 29022341765571;
-  options.seconds = 60;
-  EXPECT_EQ(Run(options).copies_put_back, 1u);
-}
-
-// All servers of the file lose their disks, and the last one asks only servers
-// that have never met it.
-TEST_F(WorldTest, AServerThatOnlyLaterOnesHaveMetJoinsAgain) {
-  Options options;
-  options.seed = 35160849615977;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).joins, 5u);
-}
-
 // Over 20 kB of events fall between two trims, and are kept or deleted whole.
 TEST_F(WorldTest, ABurstOfEventsMayExceedTheBoundOfTheFeed) {
   Options options;

@@ -300,7 +300,7 @@ TEST(Flow, ALostProbeIsRepeatedWithHeartbeats) {
   EXPECT_EQ(sent[0].entries.size(), 1u);
 }
 
-TEST(Flow, ASilentFollowerIsOnlyProbed) {
+TEST(Flow, ASilentFollowerGetsEntriesAgainOnlyAfterARejection) {
   CoreUnderTest core;
   LeadAndCommit(&core);
   for (int i = 0; i < 12; ++i) {
@@ -316,7 +316,9 @@ TEST(Flow, ASilentFollowerIsOnlyProbed) {
     }
     core.Answer(3, HeartbeatResponse{Term(1), 0});
   }
-  auto sent = To<AppendEntries>(2, core.Answer(2, Ack(1, 1)));
+  auto sent = To<AppendEntries>(
+      2, core.Answer(
+             2, AppendEntriesResponse{Term(1), false, Index(2), At(1, 1)}));
   ASSERT_EQ(sent.size(), 1u) << "and gets what it lacks when it is back";
   EXPECT_EQ(sent[0].entries.size(), 1u);
 }

@@ -341,6 +341,32 @@ TEST_F(DataModelHostTest, ReadsWritesAndFencesWaitForAnIntent) {
   EXPECT_EQ(Get(b).value, "z");
 }
 
+TEST_F(DataModelHostTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
+  Start({}, kv::kBudgetLevel);
+  const std::string a = KeyIn(0), b = KeyIn(1);
+  Lose<kv::Finish>();
+  // The append is proposed before the intent is applied, and has to be
+  // repeated.
+  const int leader = cluster_->ElectLeader(Group(1));
+  cluster_->StallLog(leader, true);
+  Send(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")}));
+  const uint64_t append = Send({Write(Action::kAppend, b, "y")});
+  cluster_->StallLog(leader, false);
+  cluster_->Tick(5);
+  ASSERT_TRUE(
+      cluster_->Change(kv::ChangeRestore{.restore = {.id = 1, .prefix = "k"}})
+          .ok());
+  cluster_->Tick(5);
+  ASSERT_TRUE(
+      Do(kv::BackupRequestFor(Group(1),
+                              kv::RaiseFloor{0, cluster_->newest_map()->epoch}))
+          .ok());
+  ASSERT_FALSE(Answered(append));
+  LoseNothing();
+  EXPECT_THAT(Await(append).message,
+              ::testing::HasSubstr("learned of a restore"));
+}
+
 TEST_F(DataModelHostTest, TheNextLeadersFinishADecidedTransaction) {
   Start();
   const std::string a = KeyIn(0), b = KeyIn(1);
@@ -492,6 +518,37 @@ TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
   Watching resumed =
       Watch({.prefix = "k", .cursor = watching.watcher->Cursor()});
   EXPECT_THAT(Events(&resumed), ElementsAre("delete ka="));
+}
+
+// The first serials after the copies are put back are those of a move.
+TEST_F(DataModelHostTest, AMoveDoesNotHideThatOlderCopiesWerePutBack) {
+  const auto start_with_copy = [this] {
+    Start({}, kv::kBudgetLevel);
+    Watching watching = Watch({.prefix = "k"});
+    cluster_->Tick(2);  // for the group's level
+    for (const uint64_t group : {1, 2})
+      EXPECT_TRUE(Put(KeyIn(group), "copied").ok());
+    Events(&watching);
+    return watching;
+  };
+  Watching watching = start_with_copy();
+  const std::string key = KeyIn(1);
+  const uint64_t copied_at = cluster_->clock().WallMillis();
+  cluster_->clock().SetWall(copied_at + 60'000);
+  ASSERT_TRUE(Put(key, "lost").ok());
+  ASSERT_EQ(Events(&watching).size(), 1u);
+
+  start_with_copy();
+  ReplaceLeader(1);
+  Move(KeyIn(2), 1);
+  AwaitMoves();
+  cluster_->clock().SetWall(copied_at + 120'000);
+  ASSERT_TRUE(Put(key, "new").ok());
+  Watching resumed =
+      Watch({.prefix = "k", .cursor = watching.watcher->Cursor()});
+  Events(&resumed);
+  EXPECT_THAT(resumed.error.value_or(kv::Result()).message,
+              ::testing::HasSubstr("older copies"));
 }
 
 TEST_F(DataModelHostTest, ACursorFromALostHistoryIsGone) {
