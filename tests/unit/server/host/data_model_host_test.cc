@@ -345,13 +345,21 @@ TEST_F(DataModelHostTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
   Start({}, kv::kBudgetLevel);
   const std::string a = KeyIn(0), b = KeyIn(1);
   Lose<kv::Finish>();
-  // The append is proposed before the intent is applied, and has to be
-  // repeated.
-  const int leader = cluster_->ElectLeader(Group(1));
-  cluster_->StallLog(leader, true);
-  Send(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")}));
+  ASSERT_TRUE(
+      Do(Steps({Write(Action::kPut, a, "x"), Write(Action::kPut, b, "x")}))
+          .swapped);
+  // A new leader proposes the append, and repeats it when it meets the intent.
+  const int home = cluster_->ElectLeader(Group(0));
+  const int before = cluster_->ElectLeader(Group(1));
+  for (const raft::NodeId id : cluster_->map().groups[1].members) {
+    if (cluster_->NodeOf(id) == home || cluster_->NodeOf(id) == before)
+      continue;
+    cluster_->host(before)->TransferLeadership(Group(1), id,
+                                               [](auto /*leader*/) {});
+    break;
+  }
+  cluster_->Settle();
   const uint64_t append = Send({Write(Action::kAppend, b, "y")});
-  cluster_->StallLog(leader, false);
   cluster_->Tick(5);
   ASSERT_TRUE(
       cluster_->Change(kv::ChangeRestore{.restore = {.id = 1, .prefix = "k"}})
