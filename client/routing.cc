@@ -62,7 +62,8 @@ bool Router::HasLeft(uint64_t generation) const {
 // Another cluster replaces this one when more than half of its servers report
 // it: one alone may be left over from an earlier cluster. Only a later
 // generation of the same id is known to be meant for the same clients, so any
-// other cluster must also wait until no server reports this one.
+// other cluster must also wait until no server reports this one. Only a
+// recovery overrules the listed servers, which the user has chosen.
 bool Router::Replaces(const kv::ClusterMap& map) const {
   const auto reports = [this](const kv::ClusterIdentity& cluster) {
     return static_cast<size_t>(std::ranges::count_if(
@@ -84,7 +85,17 @@ bool Router::Replaces(const kv::ClusterMap& map) const {
     if (ours > 0 || !AllWereAsked()) return false;
     servers = std::max(servers, kv::kFew);  // a single server is no majority
   }
-  return with > ours && with * 2 > std::min(servers, sources_.size());
+  int listed_for = 0;  // less those against, or not asked yet
+  for (const kv::NodeInfo& listed : file_map_.nodes) {
+    const std::optional<NodeIndex> node = Find(listed.address.ToString());
+    if (!node || std::ranges::count(sources_, *node) == 0) continue;
+    const auto said = said_.find(*node);
+    listed_for += said == said_.end() || said->second.cluster == *cluster_
+                      ? -1
+                      : said->second.cluster == kv::IdentityOf(map);
+  }
+  return (recovered || listed_for >= 0) && with > ours &&
+         with * 2 > std::min(servers, sources_.size());
 }
 
 bool Router::Believes(const kv::ClusterMap& map) const {

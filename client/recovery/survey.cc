@@ -61,10 +61,10 @@ absl::Status CheckOneCluster(const Survey& survey) {
          survey.map.recovery.Succeeds(map.generation))) {
       continue;
     }
-    return absl::FailedPreconditionError(
-        absl::StrCat(server.address,
-                     " belongs to another cluster than the server with the "
-                     "newest map; stop the servers that do not belong here"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        server.address,
+        " belongs to another cluster than other servers that respond; "
+        "stop those that `kv739 status` reports as strangers"));
   }
   return absl::OkStatus();
 }

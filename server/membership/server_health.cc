@@ -139,7 +139,9 @@ bool ServerHealth::WasObstacle(raft::NodeId peer) const {
 
 HealthStats ServerHealth::Stats() const {
   const std::lock_guard lock(mutex_);
-  HealthStats stats{.slow_disk = slow_disk_until_ > now_};
+  HealthStats stats{.slow_disk = slow_disk_until_ != 0 &&
+                                 slow_disk_until_ + kObstacleSeconds >
+                                     now_ + kSlowDiskSeconds};
   for (const auto& [peer, target] : targets_) {
     if (target.unreachable()) stats.unreachable[peer] = target.why;
   }

@@ -26,6 +26,7 @@
 namespace kv739::server {
 
 struct HealthStats {
+  // In the last five minutes, because only a leader can measure it.
   bool slow_disk = false;
   // The peers that this server cannot connect to, and why.
   std::map<raft::NodeId, std::string> unreachable;

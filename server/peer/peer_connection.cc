@@ -84,14 +84,17 @@ void PeerConnection::Open() {
 void PeerConnection::Accept(const PeerIdentity& identity) {
   Watch();
   const absl::Status status = Greet(identity);
-  if (!status.ok()) {
-    {
-      const std::lock_guard lock(mutex_);
-      OutgoingFrame why(status.message().substr(0, kMaxFirstPayload));
-      Put(FrameType::kRefusal, &why, 0, false);
-    }
-    End(status);
+  if (!status.ok()) Reject(status);
+}
+
+void PeerConnection::Reject(const absl::Status& why) {
+  if (ended_) return;
+  {
+    const std::lock_guard lock(mutex_);
+    OutgoingFrame text(why.message().substr(0, kMaxFirstPayload));
+    Put(FrameType::kRefusal, &text, 0, false);
   }
+  End(why);
 }
 
 absl::Status PeerConnection::Greet(const PeerIdentity& identity) {

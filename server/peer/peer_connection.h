@@ -121,6 +121,8 @@ class PeerConnection : public Poller::Watcher,
 
   // Its process is the member. Does nothing after the end.
   void Resume();
+  // Tells the other side why it ends. Does nothing after the end.
+  void Reject(const absl::Status& why);
 
   void Send(std::vector<GroupMessage> messages);
   // A map takes the place of the one that waits.

@@ -18,6 +18,11 @@
 #include "server/peer/tcp_options.h"
 
 namespace kv739::server {
+namespace {
+
+constexpr char kNotAtItsAddress[] = "its address does not lead to its process";
+
+}  // namespace
 
 class TcpTransport::Connector : public Poller::Watcher,
                                 public std::enable_shared_from_this<Connector> {
@@ -501,6 +506,13 @@ void TcpTransport::OnEnded(PeerConnection* connection,
   connections_.erase(self);
   if (!peer || stopping_) return;
   LogDebug("connection to ", peer, " ended: ", status.message());
+  if (status.message() == kNotAtItsAddress &&
+      !std::exchange(warned_of_address_, true)) {
+    LogWarn(EventType::kSecurity, "server ", peer,
+            " rejects this one: ", status.message(),
+            ". If this server has moved, correct its DNS record; if it is a "
+            "copy, stop it");
+  }
   if (auto it = connectors_.find(peer); it != connectors_.end()) {
     const std::shared_ptr<Connector> connector = it->second;
     connector->OnEnded(connection);
@@ -603,7 +615,10 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
         absl::StrCat(sender, " may not open a connection: not in the map of ",
                      ServerNameAndId(options_.self)));
   }
-  if (!expected && identity.from > options_.self &&
+  // A caller from a new host goes on to Verify(), which reports a clone.
+  const bool elsewhere =
+      link->process != 0 && link->State().remote_host != remote_host;
+  if (!expected && !elsewhere && identity.from > options_.self &&
       connectors_.contains(identity.from) &&
       !connectors_.at(identity.from)->IsHeldBack()) {
     connectors_.at(identity.from)->Hurry();
@@ -655,8 +670,9 @@ bool TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
                            ", but is not found at that address (",
                            found.message(), ")"));
     // It would call again at once. A member that has moved does so later.
-    poller_->After(kLookInterval,
-                   [connection, found] { connection->End(found); });
+    poller_->After(kLookInterval, [connection] {
+      connection->Reject(absl::FailedPreconditionError(kNotAtItsAddress));
+    });
   };
   FindTarget(*link, connection->has_tls(), [=, this](ProbeTarget target) {
     target.process = connection->process();

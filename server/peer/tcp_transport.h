@@ -213,6 +213,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   absl::flat_hash_set<std::shared_ptr<PeerConnection>> connections_;
   std::vector<std::pair<raft::NodeId, std::vector<GroupMessage>>> arrived_;
   std::vector<raft::NodeId> gone_;  // told of after what they have said
+  bool warned_of_address_ = false;
   absl::BitGen random_;
   bool stopping_ = false;
 };

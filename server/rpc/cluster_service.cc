@@ -411,7 +411,9 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
               ServerName(peer), " is unreachable from ", address, ": ", why));
         }
         if (stats.health.slow_disk)
-          out.add_warnings(address + " has a slow disk, which delays writes");
+          out.add_warnings(address +
+                           " has a slow disk, which has delayed writes in the "
+                           "last five minutes");
         if (load) EncodeLatencies(stats, out.mutable_latencies());
         for (LogLine& line : RecentLog().Newest(log_lines)) {
           v1::LogLine* const to = out.add_log();

@@ -130,6 +130,9 @@ class Identity(Case):
         self.assertIn("another cluster", stop.stderr)
         self.assertEqual(self.redis(0, "GET", "owner"), "theirs")
 
+        plan = self.cluster.kv739("recover", "plan", self.names[0], may_fail=True)
+        self.assertNotIn("another cluster than", plan.stderr)
+
         for command in (("put", "tie", "1"), ("status",)):
             tie = self.cluster.kv739("-c", ",".join(self.names[:2]), *command, may_fail=True)
             self.assertNotEqual(tie.returncode, 0)
@@ -147,6 +150,7 @@ class Identity(Case):
         self.await_problem(f"a stranger on host {self.hosts[3].address}")
         self.assertNotEqual(self.redis(3, "GET", "owner"), "current")
         self.assertNotEqual(self.redis(4, "SET", "astray", "1"), "+OK")
+        self.cluster.kv739("-c", ",".join(self.names[3:]), "put", "astray", "2", may_fail=True)
         self.assertEqual(self.redis(0, "EXISTS", "astray"), ":0")
 
     def test_a_server_of_the_previous_cluster_answers_no_stale_read(self):
@@ -164,20 +168,25 @@ class Identity(Case):
 
     def test_a_clone_is_not_admitted_even_without_the_original(self):
         self.start_all()
-        self.kill(2)
-        shutil.copytree(self.home / "data2", self.home / "data3")
-        self.set(0, "key", "later")
-        self.start(3, name=2)
+        # The others open the connections to the highest id, and usually reject its calls.
+        last = self.names.index(max(self.cluster.status()["servers"],
+                                    key=lambda server: int(server["id"], 16))["server"])
+        one, other = (n for n in range(3) if n != last)
+        self.kill(last)
+        shutil.copytree(self.home / f"data{last}", self.home / "data3")
+        self.set(one, "key", "later")
+        self.start(3, name=last).says("its address does not lead to its process")
         self.await_problem(f"a stranger on host {self.hosts[3].address}")
-        self.running[0].says(f"a stranger on host {self.hosts[3].address} claims to be")
+        self.running[one].says(f"a stranger on host {self.hosts[3].address} claims to be")
         self.assertLess(self.metric(3, "kv739_last_log_index"),
-                        self.metric(0, "kv739_last_log_index"))
+                        self.metric(one, "kv739_last_log_index"))
 
         # It is the member once the member's address leads to it.
-        Network.configure(self.hosts[2].enter, "link set eth0 down")
-        Network.configure(self.hosts[3].enter, f"address add {self.hosts[2].address}/24 dev eth0")
-        for enter in ([], self.hosts[0].enter, self.hosts[1].enter):
-            Network.configure(enter, f"neighbor flush to {self.hosts[2].address}")
+        address = self.hosts[last].address
+        Network.configure(self.hosts[last].enter, "link set eth0 down")
+        Network.configure(self.hosts[3].enter, f"address add {address}/24 dev eth0")
+        for enter in ([], self.hosts[one].enter, self.hosts[other].enter):
+            Network.configure(enter, f"neighbor flush to {address}")
         self.cluster.wait_until_ready()
 
 

@@ -467,6 +467,14 @@ void AddWarnings(const ClusterAnswers& answers, ClusterView* view) {
     warnings.insert(server.response.warnings().begin(),
                     server.response.warnings().end());
   }
+  // One that this client has met too is named already.
+  for (const ServerAnswer& server : answers.servers) {
+    if (!server.stranger) continue;
+    std::erase_if(warnings, [&](const std::string& warning) {
+      return absl::StrContains(warning,
+                               absl::StrCat(" runs as ", server.address, " "));
+    });
+  }
   view->problems.insert(view->problems.end(), warnings.begin(), warnings.end());
 }
 

@@ -22,7 +22,6 @@ int GrpcEnvironment::Connect() {
 std::vector<std::string> GrpcEnvironment::RespondingServers() const {
   std::vector<std::string> servers;
   for (const ServerAnswer& server : cluster_.answers.servers) {
-    // Generations differ during a recovery, so the survey compares them.
     if (server.status.ok() || server.stranger)
       servers.push_back(server.address);
   }
@@ -68,6 +67,14 @@ std::vector<absl::StatusOr<std::string>> GrpcEnvironment::Ask(
   std::vector<absl::StatusOr<std::string>> results;
   results.reserve(calls.size());
   for (size_t i = 0; i < calls.size(); ++i) {
+    // Generations differ during a recovery, so the survey compares those.
+    for (const ServerAnswer& server : cluster_.answers.servers) {
+      if (server.address == questions[i].server && server.stranger &&
+          cluster_.answers.map &&
+          server.cluster->id != cluster_.answers.map->cluster_id()) {
+        calls[i].status = server.status;
+      }
+    }
     if (calls[i].status.ok()) {
       results.emplace_back(std::move(*responses[i].mutable_result()));
     } else {

@@ -135,6 +135,24 @@ TEST(EngineMapTest, FollowsMostServersToANewGenerationAndNeverReturns) {
   EXPECT_EQ(engine.router().map(), later);
 }
 
+TEST(EngineMapTest, StaysWithTheClusterOfItsListedServers) {
+  kv::ClusterMap earlier = MapOf(7);
+  earlier.generation = 11;
+  kv::ClusterMap later = earlier;
+  later.generation = 22;
+  Engine engine(MapOf(3), {.seed = 1});
+  engine.LearnMap(earlier);
+  std::vector<kv::ClusterMap> maps;
+  for (NodeIndex node = 0; node < 7; ++node) {
+    const auto address = kv::Address::Parse(engine.router().AddressOf(node));
+    maps.push_back(MapOf(3).FindNode(*address) != nullptr ? earlier : later);
+  }
+  Instant now = 0;
+  engine.OnHello(4, kv::IdentityOf(later), now);
+  ServeMaps(engine, maps, &now);
+  EXPECT_EQ(engine.router().map(), earlier);
+}
+
 TEST(EngineMapTest, FollowsANewGenerationAtTheAddressesOfRemovedServers) {
   kv::ClusterMap earlier = GenerationMap(11, 90);
   earlier.nodes[0].state = earlier.nodes[1].state = kv::NodeState::kLeft;
