@@ -227,6 +227,7 @@ class NodeImpl : public Node {
   ReadinessMonitor readiness_;
   SyncMonitor sync_monitor_;
   DeviceRandom random_;
+  const uint64_t process_ = random_.Next() | 1;
   const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();
   const std::shared_ptr<SlowLog> slow_log_ =
       std::make_shared<SlowLog>(settings_.log_slow_request_ms, Clock::Real());
@@ -594,7 +595,7 @@ absl::Status NodeImpl::Listen() {
     return directory->CheckPeer(peer, incarnation);
   };
   options.transport.max_queue_bytes = settings_.max_peer_queue_bytes;
-  options.transport.process = random_.Next() | 1;
+  options.transport.process = process_;
   options.transport.heartbeat_interval =
       absl::Milliseconds(settings_.heartbeat_ticks * settings_.tick_ms);
   options.transport.strangers = strangers_;
@@ -1028,7 +1029,7 @@ void NodeImpl::SeekMaps() {
     return map;
   };
   parts.offer = [this](const kv::Address& to, const kv::ClusterMap& map) {
-    OfferMap(to, map, *directory_, credentials_, MapSeeker::kTimeout,
+    OfferMap(to, map, *directory_, credentials_, MapSeeker::kTimeout, process_,
              strangers_.get());
   };
   for (const kv::ServerLine& line : file_.servers) {

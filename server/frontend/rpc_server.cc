@@ -139,6 +139,10 @@ absl::Status RpcServer::Listen() {
                           options_.transport.self, options_.address,
                           options_.transport.process, options_.generation});
   options_.node.cluster_id = options_.transport.cluster_id;
+  options_.node.on_offer = [this](std::string address, uint64_t process,
+                                  std::string host) {
+    transport_->CheckOffer(std::move(address), process, std::move(host));
+  };
   node_ =
       std::make_unique<NodeService>(loop_.get(), &raft_service_, options_.node);
   builder.RegisterService(key_value_->service());

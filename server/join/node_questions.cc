@@ -186,12 +186,13 @@ InquireForMaps(const Identity& own, const MapHolder* maps,
 
 void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
               const DataDirectory& own, const Credentials& credentials,
-              absl::Duration timeout, Strangers* strangers) {
+              absl::Duration timeout, uint64_t process, Strangers* strangers) {
   const auto answer = InquireAt(to.ToString(),
                                 {.address = own.identity().address,
                                  .incarnation = own.identity().incarnation,
                                  .map = kv::EncodeClusterMap(map),
-                                 .incarnations = own.Incarnations()},
+                                 .incarnations = own.Incarnations(),
+                                 .process = process},
                                 timeout, credentials.to_servers.get());
   if (!answer.ok() || answer->is_new) return;
   const absl::StatusOr<kv::ClusterMap> theirs = DecodeMap(answer->map);

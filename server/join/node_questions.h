@@ -33,7 +33,7 @@ InquireForMaps(const Identity& own, const MapHolder* maps,
 // up to the timeout.
 void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
               const DataDirectory& own, const Credentials& credentials,
-              absl::Duration timeout, Strangers* strangers);
+              absl::Duration timeout, uint64_t process, Strangers* strangers);
 
 // The side of the one that is asked. All must outlive the service.
 NodeService::Rules AnswerOverTheNetwork(

@@ -615,10 +615,7 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
         absl::StrCat(sender, " may not open a connection: not in the map of ",
                      ServerNameAndId(options_.self)));
   }
-  // A caller from a new host goes on to Verify(), which reports a clone.
-  const bool elsewhere =
-      link->process != 0 && link->State().remote_host != remote_host;
-  if (!expected && !elsewhere && identity.from > options_.self &&
+  if (!expected && identity.from > options_.self &&
       connectors_.contains(identity.from) &&
       !connectors_.at(identity.from)->IsHeldBack()) {
     connectors_.at(identity.from)->Hurry();
@@ -657,38 +654,74 @@ bool TcpTransport::Verify(std::shared_ptr<PeerConnection> connection) {
       Find(link->id()) == link)
     return true;
   const std::string host = RemoteHostOf(connection->fd());
-  const auto decide = [this, connection, link,
-                       host](const absl::Status& found) {
-    if (connection->ended()) return;
-    if (Find(link->id()) != link) {
-      return connection->End(
-          absl::CancelledError("connection no longer needed"));
-    }
-    if (found.ok()) return connection->Resume();
-    options_.strangers->Note(
-        host, absl::StrCat("claims to be ", link->address(),
-                           ", but is not found at that address (",
-                           found.message(), ")"));
-    // It would call again at once. A member that has moved does so later.
-    poller_->After(kLookInterval, [connection] {
-      connection->Reject(absl::FailedPreconditionError(kNotAtItsAddress));
-    });
-  };
-  FindTarget(*link, connection->has_tls(), [=, this](ProbeTarget target) {
-    target.process = connection->process();
-    const bool on_members_host = std::ranges::any_of(
-        target.addresses, [&](const SocketAddress& address) {
-          return NumericHost(address.storage) == host;
+  CheckProcess(
+      link, connection->process(), host, connection->has_tls(),
+      [this, connection, link, host](const absl::Status& found) {
+        if (Find(link->id()) != link) {
+          return connection->End(
+              absl::CancelledError("connection no longer needed"));
+        }
+        if (found.ok()) {
+          options_.strangers->Forget(host);
+          return connection->Resume();
+        }
+        // It would call again at once. A member that has moved does so later.
+        poller_->After(kLookInterval, [connection] {
+          connection->Reject(absl::FailedPreconditionError(kNotAtItsAddress));
         });
-    const auto admit = [=, this](const absl::Status& found) {
-      if (found.ok()) options_.strangers->Forget(host);
-      decide(found);
-    };
-    if (!NeedsProbe({target.process, on_members_host}, link->process))
-      return admit(absl::OkStatus());
-    ProbeHello(poller_, std::move(target), admit);
-  });
+      });
   return false;
+}
+
+void TcpTransport::CheckProcess(std::shared_ptr<PeerLink> link,
+                                uint64_t process, std::string host,
+                                bool with_tls, ProbeDone done) {
+  FindTarget(*link, with_tls,
+             [=, this, done = std::move(done)](ProbeTarget target) mutable {
+               target.process = process;
+               const bool on_members_host = std::ranges::any_of(
+                   target.addresses, [&](const SocketAddress& address) {
+                     return NumericHost(address.storage) == host;
+                   });
+               if (!NeedsProbe({process, on_members_host}, link->process))
+                 return done(absl::OkStatus());
+               ProbeHello(
+                   poller_, std::move(target),
+                   [=, this,
+                    done = std::move(done)](const absl::Status& found) mutable {
+                     if (!found.ok()) {
+                       options_.strangers->Note(
+                           host,
+                           absl::StrCat("claims to be ", link->address(),
+                                        ", but is not found at that address (",
+                                        found.message(), ")"));
+                     }
+                     done(found);
+                   });
+             });
+}
+
+void TcpTransport::CheckOffer(std::string address, uint64_t process,
+                              std::string host) {
+  poller_->Post([this, address = std::move(address), process,
+                 host = std::move(host)] {
+    std::shared_ptr<PeerLink> link;
+    {
+      const std::lock_guard lock(mutex_);
+      for (const auto& [id, known] : peers_) {
+        if (known.link->address() == address) link = known.link;
+      }
+    }
+    // Without a connection to the member, the caller may be the member itself,
+    // whose name does not lead to it yet.
+    const auto connection = link == nullptr ? nullptr : link->Connection();
+    if (connection == nullptr || !checking_offers_.insert(link->id()).second)
+      return;
+    CheckProcess(link, process, host, connection->has_tls(),
+                 [this, id = link->id()](const absl::Status&) {
+                   checking_offers_.erase(id);
+                 });
+  });
 }
 
 void TcpTransport::Probe(raft::NodeId peer, ProbeDone done) {

@@ -28,6 +28,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -124,6 +125,10 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   void SetNeighbors(std::optional<std::vector<raft::NodeId>> peers) override;
   void SetMapEpoch(uint64_t epoch) override;
   void Probe(raft::NodeId peer, ProbeDone done) override;
+  // Reports a clone that has offered its map from `host`. The member with the
+  // highest id opens no connections, so nothing else shows its clone. Any
+  // thread.
+  void CheckOffer(std::string address, uint64_t process, std::string host);
   // Of the neighbors and the other connected peers, by id.
   std::vector<PeerState> States() const;
   std::array<uint64_t, kRefusalReasons> refusals() const;
@@ -169,6 +174,9 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   };
 
   std::shared_ptr<PeerLink> Find(raft::NodeId id) const;
+  // Whether the caller is the member; reports a stranger if it is not.
+  void CheckProcess(std::shared_ptr<PeerLink> link, uint64_t process,
+                    std::string host, bool with_tls, ProbeDone done);
   // Calls back in the poller's thread, with what a probe of the peer needs.
   void FindTarget(const PeerLink& link, bool with_tls,
                   absl::AnyInvocable<void(ProbeTarget)> done);
@@ -214,6 +222,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::vector<std::pair<raft::NodeId, std::vector<GroupMessage>>> arrived_;
   std::vector<raft::NodeId> gone_;  // told of after what they have said
   bool warned_of_address_ = false;
+  std::set<raft::NodeId> checking_offers_;
   absl::BitGen random_;
   bool stopping_ = false;
 };

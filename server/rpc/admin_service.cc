@@ -24,7 +24,8 @@ const kv::NodeInfo* FindNode(const kv::ClusterMap& map,
   return parsed.ok() ? map.FindNode(*parsed) : nullptr;
 }
 
-// "10.0.0.1" of gRPC's "ipv4:10.0.0.1:4711"; empty for other kinds of peer.
+}  // namespace
+
 std::string HostOfPeer(absl::string_view peer) {
   const bool v6 = absl::ConsumePrefix(&peer, "ipv6:");
   if (!v6 && !absl::ConsumePrefix(&peer, "ipv4:")) return "";
@@ -33,8 +34,6 @@ std::string HostOfPeer(absl::string_view peer) {
       peer.substr(0, peer.rfind(':')),
       {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}, {"%25", "%"}});
 }
-
-}  // namespace
 
 bool IsPeerOfThisHost(absl::string_view peer) {
   return absl::StartsWith(peer, "unix:") || IsLocalAddress(HostOfPeer(peer));

@@ -26,6 +26,8 @@ namespace kv739::server {
 // host or a Unix socket. A host that calls itself by any of its addresses comes
 // from that address, and the kernel lets nobody else come from one.
 bool IsPeerOfThisHost(absl::string_view peer);
+// "10.0.0.1" of gRPC's "ipv4:10.0.0.1:4711"; empty for other kinds of peer.
+std::string HostOfPeer(absl::string_view peer);
 
 class AdminService {
  public:

@@ -56,6 +56,7 @@ absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
   request.set_address(call.address);
   request.set_incarnation(call.incarnation);
   request.set_map(call.map);
+  request.set_process(call.process);
   for (const auto& [node, incarnation] : call.incarnations) {
     (*request.mutable_incarnations())[node.value()] = incarnation;
   }

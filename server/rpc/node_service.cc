@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/cluster_file.h"
+#include "server/rpc/admin_service.h"
 #include "server/rpc/grpc_status.h"
 
 namespace kv739::server {
@@ -73,6 +74,10 @@ void NodeService::Inquire(InquirePool::Call* call) {
   InquireCall inquiry{request.address(), request.incarnation(), request.map()};
   for (const auto& [node, incarnation] : request.incarnations()) {
     inquiry.incarnations[raft::NodeId(node)] = incarnation;
+  }
+  if (request.process() != 0 && rules_.on_offer) {
+    rules_.on_offer(request.address(), request.process(),
+                    HostOfPeer(call->context().peer()));
   }
   InquireAnswer answer = rules_.inquire(inquiry);
   call->response().set_cluster_id(answer.cluster_id);

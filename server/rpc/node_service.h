@@ -26,6 +26,7 @@ struct InquireCall {
   uint64_t incarnation = 0;
   std::string map = {};  // empty: the caller offers none
   PeerIncarnations incarnations = {};
+  uint64_t process = 0;
 };
 struct InquireAnswer {
   uint64_t cluster_id = 0;
@@ -59,6 +60,9 @@ class NodeService {
     uint64_t cluster_id = 0;
     // Any thread, quick.
     std::function<InquireAnswer(const InquireCall&)> inquire;
+    // Told of a running server that has no connection to this one. Quick.
+    std::function<void(std::string address, uint64_t process, std::string host)>
+        on_offer;
     // Calls back once, now or later, on any thread. Never blocks.
     std::function<void(
         JoinCall, absl::AnyInvocable<void(absl::StatusOr<JoinAnswer>)> done)>

@@ -166,24 +166,35 @@ class Identity(Case):
         for _ in range(12):
             self.assertEqual(self.cluster.kv739("get", "--stale", "owner", may_fail=True).stdout, "")
 
-    def test_a_clone_is_not_admitted_even_without_the_original(self):
+    def by_id(self):
+        servers = sorted(self.cluster.status()["servers"], key=lambda one: int(one["id"], 16))
+        return [self.names.index(one["server"]) for one in servers]
+
+    def test_a_clone_of_the_server_that_opens_no_connections_is_reported(self):
         self.start_all()
-        # The others open the connections to the highest id, and usually reject its calls.
-        last = self.names.index(max(self.cluster.status()["servers"],
-                                    key=lambda server: int(server["id"], 16))["server"])
-        one, other = (n for n in range(3) if n != last)
+        last = self.by_id()[-1]
         self.kill(last)
         shutil.copytree(self.home / f"data{last}", self.home / "data3")
+        self.start_all()
+        self.start(3, name=last)
+        self.await_problem(f"a stranger on host {self.hosts[3].address} claims to be")
+
+    def test_a_clone_is_not_admitted_even_without_the_original(self):
+        self.start_all()
+        first = self.by_id()[0]
+        one, other = (n for n in range(3) if n != first)
+        self.kill(first)
+        shutil.copytree(self.home / f"data{first}", self.home / "data3")
         self.set(one, "key", "later")
-        self.start(3, name=last).says("its address does not lead to its process")
+        self.start(3, name=first).says("its address does not lead to its process")
         self.await_problem(f"a stranger on host {self.hosts[3].address}")
         self.running[one].says(f"a stranger on host {self.hosts[3].address} claims to be")
         self.assertLess(self.metric(3, "kv739_last_log_index"),
                         self.metric(one, "kv739_last_log_index"))
 
         # It is the member once the member's address leads to it.
-        address = self.hosts[last].address
-        Network.configure(self.hosts[last].enter, "link set eth0 down")
+        address = self.hosts[first].address
+        Network.configure(self.hosts[first].enter, "link set eth0 down")
         Network.configure(self.hosts[3].enter, f"address add {address}/24 dev eth0")
         for enter in ([], self.hosts[one].enter, self.hosts[other].enter):
             Network.configure(enter, f"neighbor flush to {address}")
