@@ -164,7 +164,8 @@ class Identity(Case):
         self.start(2)
         self.await_problem(f"{self.names[2]} belongs to another cluster")
         for _ in range(12):
-            self.assertEqual(self.cluster.kv739("get", "--stale", "owner", may_fail=True).stdout, "")
+            stale = self.cluster.kv739("get", "--stale", "owner", may_fail=True)
+            self.assertEqual((stale.returncode, stale.stdout), (1, ""))
 
     def by_id(self):
         servers = sorted(self.cluster.status()["servers"], key=lambda one: int(one["id"], 16))
