@@ -245,8 +245,9 @@ TEST(Records, ABackslashThatBeginsNoEscapeShowsThatNoneDoes) {
   for (const std::string value : {"C:\\Users\\ann", "D:\\", "\\xyz"}) {
     ExpectRead("key\tvalue\na\t" + value + "\n", {{"a", value}});
     const std::string far(200'000, 'v');
-    ExpectRead("key\tvalue\ra\tC:\\temp\rb\t" + far + "\rc\t" + value + "\r",
-               {{"a", "C:\\temp"}, {"b", far}, {"c", value}});
+    ExpectRead(
+        absl::StrCat("key\tvalue\ra\tC:\\temp\rb\t", far, "\rc\t", value, "\r"),
+        {{"a", "C:\\temp"}, {"b", far}, {"c", value}});
   }
   ExpectProblem("key\tvalue\na\tC:\\\\Users\\t\\xff\n", "line 2: a backslash");
 }
