@@ -638,12 +638,15 @@ void SimClient::FetchMap(client::NodeIndex node) {
   if (server == nullptr) return;
   SimNet& net = world_->net();
   net.Carry(net.client(number_), server->index(), 50,
-            [this, server, life = life_, fetched] {
+            [this, server, node, life = life_, fetched] {
               std::shared_ptr<const kv::ClusterMap> map;
               if (server->running() && !server->paused()) {
                 map = server->maps()->Get();
               } else if (life == life_) {
                 map = StrangerAt(*server);
+                // A new connection begins with the hello.
+                if (map != nullptr && !Connect(node)) map = nullptr;
+                Pump();
               }
               SimNet& back = world_->net();
               back.Carry(server->index(), back.client(number_), 2000,
