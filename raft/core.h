@@ -449,6 +449,7 @@ class Core {
   uint64_t stalled_ticks_ = 0;     // since then, with a write under way
   bool fit_ = true;
   bool has_counted_ = false;
+  bool was_behind_ = false;  // as a heartbeat has said
   bool stalled_alone_ = false;
   uint64_t dropped_ = 0;
   std::optional<Contradiction> contradiction_;

@@ -88,6 +88,9 @@ void Core::OnAppendEntries(NodeId from, const AppendEntries& m) {
 
   // Section 5.3: nothing is known yet of our entries behind `covered`.
   log_.CommitTo(std::min(m.commit, covered));
+  // A replica that has missed nothing need not wait for a heartbeat to say so.
+  if (!was_behind_ && std::min(covered, log_.durable()) >= m.commit)
+    has_counted_ = true;
   Acknowledge(from, covered);
 }
 
@@ -137,6 +140,7 @@ void Core::OnHeartbeat(NodeId from, const Heartbeat& m) {
   } else {
     log_.CommitTo(m.commit);
     has_counted_ = has_counted_ || !m.behind;
+    was_behind_ = was_behind_ || m.behind;
   }
   if (AgreesToBeQuiet(m)) {
     quiet_ = true;

@@ -139,7 +139,7 @@ void Cuts::SendRound(kv::Request request, const kv::CutRound& round,
 void Cuts::CheckPauseEnds(raft::GroupId group) {
   SimServer* const leader = world_->LeaderOf(group);
   if (leader == nullptr || world_->profile().has(Fault::kStall) ||
-      random_.Chance(1, 2)) {
+      world_->profile().has(Fault::kSlowSyncs) || random_.Chance(1, 2)) {
     return;
   }
   const SeenReplica before = *leader->Seen(group);

@@ -101,6 +101,14 @@ TEST_F(HealthTest, ShortWaitsAreNoObstacle) {
   EXPECT_FALSE(FindsSlowDisk(2, 1));
 }
 
+TEST(FollowerHealthTest, CountsAtOnceIfItHasMissedNothing) {
+  CoreUnderTest core({.log = {1, 1}});
+  core.Answer(2, AppendEntries{Term(1), At(1, 2), Index(3), {}});
+  EXPECT_FALSE(core->Status().has_counted);
+  core.Answer(2, AppendEntries{Term(1), At(1, 2), Index(2), {}});
+  EXPECT_TRUE(core->Status().has_counted);
+}
+
 TEST(FollowerHealthTest, HasCountedOnceALeaderHasSaidSo) {
   CoreUnderTest core;
   core.Answer(2, Heartbeat{.term = Term(1), .behind = true});
