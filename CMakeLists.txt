@@ -26,7 +26,7 @@ endif()
 if(KV739_PRODUCTION AND PROJECT_IS_TOP_LEVEL)
   include(Production)  # hardening; inside another project, that project's flags apply
 endif()
-include(Dependencies)  # packages of Debian 12 and nothing else
+include(Dependencies)  # the system's libraries, and their accepted versions
 include(Version)       # kv739_version: version and git revision
 if(KV739_CLIENT_ONLY)
   add_subdirectory(proto)

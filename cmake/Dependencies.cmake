@@ -1,12 +1,16 @@
-# What is used and why: docs/internals/dependencies.md. All from Debian 12.
+# What is used and why: docs/internals/dependencies.md. The lowest versions are Debian 12's.
 set(CMAKE_FIND_PACKAGE_PREFER_CONFIG TRUE)
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
-find_package(Protobuf MODULE REQUIRED)
-find_package(gRPC CONFIG REQUIRED)
+find_package(Protobuf 3.21 MODULE REQUIRED)
+find_package(gRPC 1.51 CONFIG REQUIRED)
+# Its own version check accepts only an exact match.
 find_package(absl CONFIG REQUIRED)
+if(absl_VERSION AND absl_VERSION VERSION_LESS 20220623)
+  message(FATAL_ERROR "kv739 needs Abseil 20220623 or later, but this system has ${absl_VERSION}.")
+endif()
 find_package(PkgConfig REQUIRED)
-pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
+pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 # On x86-64, Debian's library can choose the CPU's widest instructions at run time.
 include(CheckLibraryExists)
 check_library_exists("${XXHASH_LINK_LIBRARIES}" XXH3_64bits_withSeed_dispatch "" KV739_XXHASH_DISPATCH)
@@ -18,6 +22,11 @@ if(KV739_CLIENT_ONLY)
   return()
 endif()
 find_package(RocksDB CONFIG REQUIRED)
+# The store works around the bugs of 7.8, and relies on their fixes in later versions.
+if(NOT RocksDB_VERSION MATCHES "^(7\\.8|9)\\." AND NOT (RocksDB_VERSION MATCHES "^8\\."
+    AND RocksDB_VERSION VERSION_GREATER_EQUAL 8.9.1))
+  message(FATAL_ERROR "kv739 needs RocksDB 7.8, or 8.9.1 to 9.x, but this system has ${RocksDB_VERSION}.")
+endif()
 find_package(Boost 1.74 CONFIG REQUIRED)  # headers alone
 if(KV739_SANITIZE MATCHES "thread")
   # The thread sanitizer does not know fences. Nothing of ours relies on those
@@ -25,16 +34,15 @@ if(KV739_SANITIZE MATCHES "thread")
   target_compile_definitions(Boost::headers INTERFACE BOOST_ASIO_DISABLE_FENCED_BLOCK)
 endif()
 find_package(ZLIB REQUIRED)
-find_package(yaml-cpp CONFIG REQUIRED)
-find_package(CLI11 CONFIG REQUIRED)
-find_package(nlohmann_json CONFIG REQUIRED)
+find_package(yaml-cpp 0.7 CONFIG REQUIRED)
+find_package(CLI11 2.1 CONFIG REQUIRED)
+find_package(nlohmann_json 3.11 CONFIG REQUIRED)
 # Its CMake files would ask for the HTTP server too that comes with it.
-pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
-pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
-# Older versions sign S3 requests without the x-amz-* headers.
+pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core>=1.0)
+pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd>=1.5)
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.87)
 pkg_check_modules(LIBEDIT REQUIRED IMPORTED_TARGET libedit)
-pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
+pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis>=0.14)
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-cjson lua5.1-bitop lua5.1)
 pkg_check_modules(SECCOMP REQUIRED IMPORTED_TARGET libseccomp>=2.5)
 # The server's allocator; sanitizers bring their own.

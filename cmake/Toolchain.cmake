@@ -45,6 +45,8 @@ if(KV739_SANITIZE)
   add_compile_options(-fsanitize=${KV739_SANITIZE} -fno-sanitize-recover=all
     -fno-sanitize=null,object-size,vptr,function)
   add_link_options(-fsanitize=${KV739_SANITIZE})
+  # Otherwise the hash tables of newer Abseil have another layout than in its library.
+  add_compile_definitions(NDEBUG_SANITIZER)
 endif()
 
 # ./run coverage. raft/ and kv/ add these options. All other objects are those of the

@@ -36,4 +36,4 @@ kv739_unity(kv739_kv MERGE kv format slots index expiry feed transaction UNITS "
   APART snapshot/snapshot_chunk.cc)
 kv739_no_exceptions(kv739_kv)
 target_link_libraries(kv739_kv PUBLIC kv739_raft kv739_collection absl::function_ref absl::span
-  absl::inlined_vector RocksDB::rocksdb-shared PkgConfig::ZSTD)
+  absl::inlined_vector RocksDB::rocksdb-shared PkgConfig::ZSTD PRIVATE Boost::headers)

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "kv/store/rocks_read_watch.h"
 #include "kv/store/rocks_support.h"
 #include "raft/planted.h"
 
@@ -315,8 +316,9 @@ bool HasOnlyGarbage(rocksdb::DB* db, const rocksdb::Snapshot* snapshot,
   options.iterate_upper_bound = &bound;
   options.fill_cache = false;
   const std::unique_ptr<rocksdb::Iterator> keys(db->NewIterator(options));
+  ReadWatch::Begin();
   keys->Seek(file.smallestkey);
-  return !keys->Valid() && keys->status().ok();
+  return !keys->Valid() && keys->status().ok() && ReadWatch::AllRead();
 }
 
 // Deletes the files of the last level that have no live key, which needs no

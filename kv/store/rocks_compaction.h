@@ -6,12 +6,13 @@
 // level end. Each piece is then merged with the few files below it. If a
 // piece is still too large, the files below that have no live key are deleted.
 //
-// Facts of RocksDB 7.8 that this relies on:
+// Facts of RocksDB that this relies on:
 // - CompactFiles() adds the input files that correctness requires, and fails if
 //   another compaction uses one. It runs on the calling thread and notifies no
 //   listener. No automatic compaction is scheduled meanwhile.
-// - Output files are cut only between keys, never inside a deleted range that
-//   has none. Files that share a deleted range are compacted together.
+// - Version 7.8 cuts output files only between keys, never inside a deleted
+//   range that has none. Files that share a deleted range are compacted
+//   together. Later versions may merge a piece downwards before a step does.
 // - A deleted key that no file below spans is dropped, so no cut is made there.
 // - DeleteFile() does not keep a compaction from choosing the file meanwhile.
 // - In the last level, a file whose sequence numbers are 0 has no garbage.

@@ -1,4 +1,4 @@
-// Engine on RocksDB. Facts of RocksDB 7.8 that this file relies on:
+// Engine on RocksDB. Facts of RocksDB that this file relies on:
 // - With its log off, a WriteBatch of one column family is in one memtable,
 //   memtables are flushed in order, and a flush is installed atomically: what
 //   a crash leaves is the state after some earlier batch, never a part of one.
@@ -37,9 +37,10 @@
 #include "kv/store/rocks_garbage.h"
 #include "kv/store/rocks_ingestion.h"
 #include "kv/store/rocks_log.h"
+#include "kv/store/rocks_manifest.h"
 #include "kv/store/rocks_multi_get.h"
-#include "kv/store/rocks_read_watch.h"
 #include "kv/store/rocks_support.h"
+#include "kv/store/rocks_version.h"
 #include "kv/store/rocks_view.h"
 #include "raft/planted.h"
 
@@ -221,7 +222,7 @@ class RocksEngine : public Engine {
   // the next flush or compaction, and an idle or full store has neither.
   void DeleteObsoleteFiles() override {
     if (KV739_PLANTED(D7_point_read_keeps_replaced_files)) return;
-    // After an error, RocksDB itself disables and enables deletions.
+    // After an error, RocksDB 7.8 itself disables and enables deletions.
     if (!errors_->error().ok()) return;
     const uint64_t compactions = errors_->compactions();
     uint64_t total = 0;
@@ -230,7 +231,7 @@ class RocksEngine : public Engine {
     if (std::exchange(state_at_deletion_, state) == state) return;
     // Enabling deletions makes RocksDB look for obsolete files.
     if (db_->DisableFileDeletions().ok()) {
-      db_->EnableFileDeletions(/*force=*/false).PermitUncheckedError();
+      EnableFileDeletions(db_.get()).PermitUncheckedError();
     }
   }
 
@@ -303,7 +304,9 @@ rocksdb::BlockBasedTableOptions TableOptions(const EngineOptions& options) {
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = Watched(rocksdb::NewLRUCache(options.block_cache_bytes));
   table.block_size = kBlockBytes;
+  // Every accepted version reads these. The default of RocksDB 9 is format 6.
   table.format_version = 5;
+  table.checksum = rocksdb::kXXH3;
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(kBloomBitsPerKey));
   // All files are open at all times, and every read needs their indexes and
   // filters, some three bytes for each key: they stay, counted as a part of the
@@ -366,6 +369,8 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
       env, /*info_log=*/nullptr, /*trash_dir=*/"", kDeletedPerSecond,
       /*delete_existing_trash=*/true, /*status=*/nullptr, kMaxTrashShare,
       kDeletedAtOnce));
+  // Nothing reads that file, and its error does not tell a full disk.
+  o.fail_if_options_file_error = false;
   // The log is off. These are RocksDB's defaults, written down because
   // nothing here is right with other values.
   o.two_write_queues = false;
@@ -466,7 +471,12 @@ absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(
   rocksdb::Options rocks = MakeOptions(dir, env.get(), options);
   rocks.listeners.push_back(errors);
   rocksdb::DB* raw = nullptr;
-  const rocksdb::Status opened = rocksdb::DB::Open(rocks, dir, &raw);
+  rocksdb::Status opened = rocksdb::DB::Open(rocks, dir, &raw);
+  if (opened.IsCorruption()) {
+    const absl::StatusOr<bool> replaced = ReplaceNewerKeyTypes(env.get(), dir);
+    if (!replaced.ok()) return replaced.status();
+    if (*replaced) opened = rocksdb::DB::Open(rocks, dir, &raw);
+  }
   if (!opened.ok()) return OpenError(dir, opened);
   std::unique_ptr<rocksdb::DB> db(raw);
   status = CheckOptions(*db);

@@ -1,5 +1,5 @@
 // Tells whether a thread has met a block of a table file that it could not
-// read. RocksDB 7.8 forgets such an error at four places:
+// read. Before 8.9.1, RocksDB forgets such an error at four places:
 // - where one file of a level ends and the first block of the next is damaged,
 // - where the file that fails has deleted a range with the keys before,
 // - where an iterator jumps over a range that a newer file has deleted: it goes
@@ -17,11 +17,8 @@
 #ifndef KV739_KV_ROCKS_READ_WATCH_H_
 #define KV739_KV_ROCKS_READ_WATCH_H_
 
-#include <rocksdb/cache.h>
-
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 
 #include "absl/status/status.h"
 
@@ -50,9 +47,6 @@ class ReadWatch {
   };
   static inline constinit thread_local Thread thread_ = {};
 };
-
-// `cache`, seen by the watch.
-std::shared_ptr<rocksdb::Cache> Watched(std::shared_ptr<rocksdb::Cache> cache);
 
 }  // namespace kv739::kv
 

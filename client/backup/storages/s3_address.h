@@ -1,4 +1,4 @@
-// Turns s3://bucket/path and an endpoint into HTTP URLs. libcurl signs a URL as
+// Turns s3://bucket/path and an endpoint into HTTP URLs. A URL is signed as
 // it stands, so these are in the canonical form of AWS Signature Version 4.
 #ifndef KV739_CLIENT_BACKUP_STORAGES_S3_ADDRESS_H_
 #define KV739_CLIENT_BACKUP_STORAGES_S3_ADDRESS_H_

@@ -1,55 +1,23 @@
 #include "client/backup/storages/s3_connection.h"
 
 #include <curl/curl.h>
-#include <openssl/evp.h>
 
 #include <chrono>
 #include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "client/backup/storages/s3_headers.h"
 
 namespace kv739::backup {
 namespace {
 
 constexpr size_t kMaxErrorBodyBytes = 64 << 10;
 constexpr size_t kMaxResponseHeaderBytes = 256 << 10;
+constexpr int kMaxResponseHeaders = 1000;  // below the limit of newer libcurl
 constexpr long kSlowestBytesPerSecond = 1024;
 constexpr auto kIdleBeforeStop = std::chrono::seconds(1);
-
-// Empty if OpenSSL lacks the algorithm, as it lacks MD5 in FIPS mode.
-std::string BodyDigest(const EVP_MD* algorithm, absl::string_view body) {
-  unsigned char digest[EVP_MAX_MD_SIZE];
-  unsigned size = 0;
-  if (EVP_Digest(body.data(), body.size(), digest, &size, algorithm, nullptr) !=
-      1) {
-    return "";
-  }
-  return {reinterpret_cast<const char*>(digest), size};
-}
-
-// libcurl 7.88 signs all of these, even one such as "Expect:" that only
-// suppresses a header.
-std::vector<std::string> S3Headers(const S3Request& request,
-                                   const S3Credentials& credentials) {
-  std::vector<std::string> headers = {
-      "x-amz-content-sha256: " +
-      absl::BytesToHexString(BodyDigest(EVP_sha256(), request.body))};
-  if (!credentials.token.empty()) {
-    headers.push_back("x-amz-security-token: " + credentials.token);
-  }
-  if (request.method == S3Request::Method::kPut) {
-    headers.emplace_back("Content-Type: application/octet-stream");
-    // Some servers check only this checksum.
-    const std::string md5 = BodyDigest(EVP_md5(), request.body);
-    if (!md5.empty()) {
-      headers.push_back("Content-MD5: " + absl::Base64Escape(md5));
-    }
-  }
-  return headers;
-}
 
 // One request on a handle.
 class CurlTransfer {
@@ -104,11 +72,8 @@ class CurlTransfer {
 
   void SetRequest(const S3Credentials& credentials) {
     Set(CURLOPT_URL, request_.url.c_str());
-    Set(CURLOPT_AWS_SIGV4,
-        absl::StrCat("aws:amz:", options_.region, ":s3").c_str());
-    Set(CURLOPT_USERNAME, credentials.key_id.c_str());
-    Set(CURLOPT_PASSWORD, credentials.secret.c_str());
-    for (const std::string& header : S3Headers(request_, credentials)) {
+    for (const std::string& header :
+         S3Headers(request_, options_.region, credentials, absl::Now())) {
       curl_slist* longer = curl_slist_append(headers_, header.c_str());
       if (longer == nullptr) {
         code_ = CURLE_OUT_OF_MEMORY;
@@ -173,7 +138,8 @@ class CurlTransfer {
           std::string(absl::StripAsciiWhitespace(line.substr(kRegion.size())));
     }
     header_bytes_ += line.size();
-    return header_bytes_ <= kMaxResponseHeaderBytes;
+    return header_bytes_ <= kMaxResponseHeaderBytes &&
+ ++header_lines_ <= kMaxResponseHeaders;
   }
 
   // libcurl calls it at least once a second.
@@ -228,6 +194,7 @@ class CurlTransfer {
   char error_[CURL_ERROR_SIZE] = {};
   S3Response response_;
   size_t header_bytes_ = 0;
+  int header_lines_ = 0;
   bool too_large_ = false;
   curl_off_t moved_ = 0;
   Clock::time_point last_moved_ = Clock::now();

@@ -14,6 +14,7 @@ namespace {
 // hiredis buffers a reply whole, and allocates an array when it sees its size.
 constexpr size_t kMaxReplyBytes = size_t{32} << 20;
 constexpr size_t kMaxReplyElements = size_t{1} << 19;  // fits any hash
+constexpr int kMaxReplyDepth = 7;  // hiredis frees a reply recursively
 
 constexpr char kPasswordAdvice[] =
     "; give the password in REDISCLI_AUTH or with --redis-password-file, and "
@@ -27,7 +28,9 @@ redisReader* NewBoundedReader() {
     redisReplyObjectFunctions functions = kPlain;
     // The type of the size depends on the version of hiredis.
     functions.createArray = [](const redisReadTask* task, auto size) -> void* {
-      if (static_cast<size_t>(size) > kMaxReplyElements) return nullptr;
+      int depth = 0;
+      for (const auto* above = task->parent; above; above = above->parent) ++depth;
+      if (static_cast<size_t>(size) > kMaxReplyElements || depth > kMaxReplyDepth) return nullptr;
       return kPlain.createArray(task, size);
     };
     return functions;
@@ -122,7 +125,7 @@ absl::StatusOr<Reply> Connection::Receive() {
       if (reader_->err == REDIS_ERR_OOM) {  // see NewBoundedReader()
         return absl::FailedPreconditionError(absl::StrCat(
             "a reply has more than ", kMaxReplyElements,
-            " elements: delete stream entries of that size, and check that "
+            " elements, or is nested too deeply: delete stream entries of that size, and check that "
             "this is a Redis server"));
       }
       return absl::FailedPreconditionError(
