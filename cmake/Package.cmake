@@ -2,9 +2,15 @@
 # Scripts of kv739-server are in cmake/package; Finish.cmake does what Debian
 # wants of the files.
 set(package ${PROJECT_SOURCE_DIR}/cmake/package)
-install(FILES ${PROJECT_SOURCE_DIR}/config/kv739d.service DESTINATION /lib/systemd/system)
+cmake_host_system_information(RESULT system QUERY DISTRIB_INFO)
+# Debian 12's tools expect units in /lib, and later ones forbid that alias.
+set(units /usr/lib/systemd/system)
+if(system_VERSION_CODENAME STREQUAL bookworm)
+  set(units /lib/systemd/system)
+endif()
+install(FILES ${PROJECT_SOURCE_DIR}/config/kv739d.service DESTINATION ${units})
 install(FILES ${package}/kv739d.yaml DESTINATION /etc/kv739)
-install(FILES ${PROJECT_SOURCE_DIR}/config/kv739-backup@.service DESTINATION /lib/systemd/system
+install(FILES ${PROJECT_SOURCE_DIR}/config/kv739-backup@.service DESTINATION ${units}
   COMPONENT kv739)
 
 # Every build is newer than the one of an older commit.
@@ -29,12 +35,14 @@ set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXE
   GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
-set(CPACK_DEBIAN_PACKAGE_RELEASE 1)
+# The packages of a commit for a later system are an upgrade.
+set(CPACK_DEBIAN_PACKAGE_RELEASE 1+${system_ID}${system_VERSION_ID})
+set(CPACK_KV739_CODENAME ${system_VERSION_CODENAME})
 set(CPACK_DEBIAN_PACKAGE_HOMEPAGE "https://kv739.example/")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS_PRIVATE_DIRS ${PROJECT_BINARY_DIR}/client)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
-set(version ${CPACK_PACKAGE_VERSION}-1)
+set(version ${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE})
 
 # kv739_deb(COMPONENT package section "first line" "text" [depends])
 function(kv739_deb component name section summary text)

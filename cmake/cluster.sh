@@ -75,7 +75,7 @@ command_up() {
     print_cluster "$file"
     return
   fi
-  [[ -x $SERVER ]] || expect 'the first start' 16
+  [[ -x $SERVER ]] || expect 'the first start' 28
   install_packages build
   (install_packages clients) || say "the cluster does not need these; continuing"
   build release kv739d kv739 739kv

@@ -3,11 +3,11 @@
 # and a piece that has passed on the same sources is not run again.
 
 readonly DEEP=$STATE/deep
-readonly DEEP_PARTS=(planted seeds probes asan tsan fuzz production coverage lint no-unity long)
+readonly DEEP_PARTS=(planted seeds probes asan tsan fuzz production coverage lint no-unity long systems)
 # These have no timeouts, so they run beside the other parts, on the CPU that those leave idle.
 readonly DEEP_BACKGROUND='^(seeds|probes|lint|no-unity) '
 # These have tests that need both cores. Even a job of the lowest priority slows them too much.
-readonly DEEP_ALONE='^(production|long) '
+readonly DEEP_ALONE='^(production|long|systems) '
 readonly DEEP_SEEDS=10000 DEEP_PROBE_SEEDS=1000 DEEP_SEEDS_PER_PIECE=250 DEEP_FUZZ_SECONDS=60
 
 # A hash of the working tree, with uncommitted and new files.
@@ -47,6 +47,7 @@ deep_pieces() {
     coverage) echo 'coverage all ./run coverage' ;;
     lint) echo 'lint all ./run lint --all' ;;
     no-unity) echo 'no-unity all ./run build no-unity' ;;
+    systems) for name in "${SYSTEM_STEPS[@]}"; do echo "systems $name ./run try-system $name"; done ;;
     long) # --verbose keeps the figures of a test that passes
       ctest --preset release --show-only --label-regex '^long$' |
         sed -nE 's|^ *Test +#[0-9]+: (.*)|long \1 ./run test --verbose --tests-regex ^\1$|p'
@@ -125,6 +126,7 @@ command_deep() {
         asan | tsan | coverage) install_packages sanitize ;;
         fuzz | production) install_packages "$part" ;;
         lint) install_packages lint tidy ;;
+        systems) install_packages try_package ;;
         long) install_packages redis_clients kubernetes; conda_tool seaweedfs weed ;;
       esac
     done

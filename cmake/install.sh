@@ -3,20 +3,27 @@
 # Part of ./run. Asks dpkg first, so that a machine that has everything needs
 # neither network nor root. Why each package: docs/internals/dependencies.md.
 
+# What a build needs: Debian's package, then the program or pkg-config module that shows
+# on any system that it is there. CMake finds the others, or does without them.
+readonly BUILD_NEEDS='cmake:cmake ninja-build:ninja g++:g++ clang:clang++ git:git pkg-config:pkg-config
+  protobuf-compiler:protoc protobuf-compiler-grpc:grpc_cpp_plugin libgrpc++-dev:grpc++
+  libprotobuf-dev:protobuf libabsl-dev:absl_base libssl-dev:libssl librocksdb-dev:rocksdb
+  zlib1g-dev:zlib prometheus-cpp-dev:prometheus-cpp-core libcli11-dev:CLI11 libyaml-cpp-dev:yaml-cpp
+  nlohmann-json3-dev:nlohmann_json libxxhash-dev:libxxhash libzstd-dev:libzstd libedit-dev:libedit
+  libhiredis-dev:hiredis liblua5.1-0-dev:lua5.1 lua-cjson-dev:lua5.1-cjson lua-bitop-dev:lua5.1-bitop
+  libseccomp-dev:libseccomp libcurl4-openssl-dev:libcurl libgtest-dev:gtest libgmock-dev:gmock
+  libbenchmark-dev:benchmark libboost-dev libjemalloc-dev ccache lld'
+
+# Every name must exist on all the systems of has_known_packages.
 declare -Ar PACKAGES=(
-  [build]='cmake ninja-build g++ clang-14 ccache git pkg-config lld
-    libssl-dev libgrpc++-dev protobuf-compiler-grpc protobuf-compiler libprotobuf-dev libabsl-dev
-    librocksdb-dev libboost-dev zlib1g-dev prometheus-cpp-dev libcli11-dev libyaml-cpp-dev
-    nlohmann-json3-dev libxxhash-dev libzstd-dev libedit-dev libjemalloc-dev libhiredis-dev
-    liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev
-    libcurl4-openssl-dev libgtest-dev libgmock-dev libbenchmark-dev'
+  [build]=$(sed 's/:[^ ]*//g' <<<"$BUILD_NEEDS")
   [clients]='curl redis-tools'  # for the first steps in the README
-  # And the tools that are unpacked below; haproxy needs the last two libraries.
+  # And the tools that are unpacked below.
   # Go's packages take longer than all of these.
   [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
-    openjdk-17-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
+    default-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
-    iproute2 python3-redis python3-yaml liblua5.3-0 libopentracing-c-wrapper0'
+    iproute2 python3-redis python3-yaml'
   # The console's test clicks in it; without it that test is skipped.
   [browser]='chromium chromium-driver'
   # For the long tests of Redis clients; and the npm packages that are installed below.
@@ -36,29 +43,52 @@ declare -Ar PACKAGES=(
   [abi]='abigail-tools'
   [production]='dpkg-dev binutils'
   [package]='fakeroot lintian'
-  [try_package]='debootstrap'
-  [sanitize]='libclang-rt-14-dev llvm-14'  # llvm-symbolizer names the frames of a report
-  [fuzz]='libclang-rt-14-dev llvm-14'
+  [try_package]='debootstrap iproute2 python3'
+  [sanitize]='libclang-rt-dev llvm'  # llvm-symbolizer names the frames of a report
+  [fuzz]='libclang-rt-dev llvm'
 )
 
-install_packages() {
-  local set wanted=() missing=() package
-  for set in "$@"; do
-    [[ $set && ${PACKAGES[$set]:-} ]] || usage_error "no such set of packages: $set (${!PACKAGES[*]})"
+# Debian 12, Debian 13, Ubuntu 24.04, and the systems that are built on them.
+has_known_packages() {
+  grep -qsE '^[A-Z]+_CODENAME="?(bookworm|trixie|noble)"?$' "$OS_RELEASE"
+}
+
+# On other systems nothing is installed, and a build ends at once if something is missing.
+check_build_needs() {
+  local need missing=()
+  for need in $BUILD_NEEDS; do
+    [[ $need != *:* ]] || command -v "${need#*:}" >/dev/null ||
+      pkg-config --exists "${need#*:}" 2>/dev/null || missing+=("${need%:*}")
   done
-  # shellcheck disable=SC2206  # words are what is wanted
-  for set in "$@"; do wanted+=(${PACKAGES[$set]}); done
-  command -v dpkg-query >/dev/null || {
-    say "not a Debian system: going on with what is here. Needed: ${wanted[*]}"
-    return
-  }
-  for package in ${wanted[@]+"${wanted[@]}"}; do
-    [[ $(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null) == installed ]] ||
+  ((${#missing[@]} == 0)) || die "packages are installed only on Debian 12, Debian 13 and Ubuntu 24.04.
+This system lacks what Debian calls: ${missing[*]}
+Install these in the versions that cmake/Dependencies.cmake accepts. $USE_IMAGE"
+}
+
+# install_missing PACKAGE...
+install_missing() {
+  local package missing=()
+  for package in "$@"; do
+    [[ $(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null) == installed* ]] ||
       missing+=("$package")
   done
   if ((${#missing[@]})); then apt_install "${missing[@]}"; fi
+}
+
+install_packages() {
+  local set wanted=()
+  for set in "$@"; do
+    [[ $set && ${PACKAGES[$set]:-} ]] || usage_error "no such set of packages: $set (${!PACKAGES[*]})"
+    # shellcheck disable=SC2206  # words are what is wanted
+    if [[ $set == build ]] && ! has_known_packages; then check_build_needs; else wanted+=(${PACKAGES[$set]}); fi
+  done
+  if ! has_known_packages; then
+    ((${#wanted[@]} == 0)) || say "continuing without installing these, or their equivalents: ${wanted[*]}"
+    return
+  fi
+  install_missing "${wanted[@]}"
   if [[ " $* " == *' test '* ]]; then
-    unpack_tool prometheus usr/bin/promtool
+    unpack_tool "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" usr/bin/promtool
     unpack_tool nginx usr/sbin/nginx
     unpack_tool haproxy usr/sbin/haproxy
     unpack_tool etcd-server usr/bin/etcd
@@ -150,7 +180,7 @@ apt_install() {
 }
 
 # unpack_tool PACKAGE FILE: takes one program out of a package without installing
-# it. These packages start services, Prometheus even on port 9090, which is our
+# it, and installs its libraries. These packages start services, Prometheus even on port 9090, which is our
 # first server's metrics port.
 unpack_tool() {
   local package=$1 file=$2 tool=${2##*/}
@@ -161,11 +191,12 @@ unpack_tool() {
   mkdir -p "$STATE/log" "$STATE/tools"
   scratch=$(mktemp -d)
   (
-    set -e
-    cd "$scratch"
+    cd "$scratch" || exit
     apt-get -qq -o Acquire::Retries=3 download "$package" ||
       { apt_get "$STATE/log/apt.log" update && apt-get -qq -o Acquire::Retries=3 download "$package"; }
-    dpkg-deb --fsys-tarfile "$package"_*.deb | tar -x "./$file"
+    dpkg-deb --fsys-tarfile "$package"_*.deb | tar -x "./$file" || exit
+    # shellcheck disable=SC2046  # one word for each package
+    install_missing $(dpkg-deb -f "$package"_*.deb Depends | grep -oP '(^|, )\Klib(?!js-)[^ ,]+')
     mv "$file" "$STATE/tools/"
   ) >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "could not fetch $tool (all of it: $log)"; }
   rm -rf "$scratch"

@@ -36,7 +36,7 @@ License: Apache-2.0
 License: BSD-3-clause
 ${bsd}")
   endif()
-  file(WRITE ${doc}/changelog.Debian "kv739 (${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE}) bookworm; urgency=medium
+  file(WRITE ${doc}/changelog.Debian "kv739 (${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE}) ${CPACK_KV739_CODENAME}; urgency=medium
 
   * What is new for users is in changelog.gz.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # try.sh [TREE]: the packages of build/package and build/wheel as users meet them, on a
-# bare Debian 12: install, a single server that grows, pip, the service, programs
+# bare Debian of this release: install, a single server that grows, pip, the service, programs
 # in C and C++, upgrade, remove, purge.
 # Part of ./run try-package. As root. TREE is a folder with such a Debian, which
 # is not changed; without it debootstrap makes one.
@@ -17,8 +17,9 @@ say() { printf '\n==> %s\n' "$*"; }
 if [[ ${1:-} ]]; then
   cp -a --reflink=auto "$1" "$tree"
 else
-  say "a bare Debian 12"
-  debootstrap --variant=minbase bookworm "$tree" >/dev/null
+  codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+  say "a bare Debian $codename"
+  debootstrap --variant=minbase "$codename" "$tree" >/dev/null
 fi
 cp /etc/resolv.conf "$tree/etc/"
 echo '127.0.0.1 localhost' >"$tree/etc/hosts"
@@ -89,7 +90,7 @@ install_old() {
   apt-get -qq update
   say "What a client needs: packages and room, beside other clients"
   local package
-  for package in ./old/lib739kv1_*.deb libpq5 libhiredis0.14; do
+  for package in ./old/lib739kv1_*.deb libpq5 '^libhiredis[0-9]'; do
     apt-get install --no-install-recommends --assume-no "$package" 2>/dev/null |
       awk -v name="$package" '/newly installed/ { count = $3 } /additional disk/ { room = $4 " " $5 }
         END { printf "%-50s %2d packages, %s\n", name, count, room }' || true

@@ -3,7 +3,7 @@
 #ifndef KV739_KV_BASE_TEXT_ENCODING_H_
 #define KV739_KV_BASE_TEXT_ENCODING_H_
 
-#include <algorithm>
+#include <charconv>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -17,11 +17,15 @@ namespace kv739 {
 
 // None unless `digits` are pairs of hexadecimal digits, in either case.
 inline std::optional<std::string> DecodeHex(absl::string_view digits) {
-  if (digits.size() % 2 != 0 ||
-      !std::all_of(digits.begin(), digits.end(), absl::ascii_isxdigit)) {
-    return std::nullopt;
+  if (digits.size() % 2 != 0) return std::nullopt;
+  std::string bytes;
+  for (const char* at = digits.begin(); at != digits.end(); at += 2) {
+    uint8_t byte = 0;
+    if (std::from_chars(at, at + 2, byte, 16).ptr != at + 2)
+      return std::nullopt;
+    bytes += static_cast<char>(byte);
   }
-  return absl::HexStringToBytes(digits);
+  return bytes;
 }
 
 // The byte of the two hexadecimal digits that `text` begins with.

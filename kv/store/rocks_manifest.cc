@@ -14,7 +14,8 @@ namespace kv739::kv {
 namespace {
 
 // A record is stored in fragments that do not cross blocks. A fragment has a
-// checksum (4 bytes), the size of its payload (2), its kind (1) and the payload.
+// checksum (4 bytes), the size of its payload (2), its kind (1) and the
+// payload.
 constexpr size_t kManifestBlockBytes = 32 << 10;
 constexpr size_t kFragmentHeaderBytes = 7;
 constexpr char kWholeRecord = 1;
@@ -112,8 +113,8 @@ bool ReplaceInManifest(std::string* manifest) {
     const auto* header = reinterpret_cast<const uint8_t*>(&(*manifest)[at]);
     const Fragment fragment{at, header[4] + (size_t{header[5]} << 8)};
     at += kFragmentHeaderBytes + fragment.payload_bytes;
-    if (at > manifest->size() ||
-        manifest->substr(fragment.offset, 4) != ChecksumOf(*manifest, fragment)) {
+    if (at > manifest->size() || manifest->substr(fragment.offset, 4) !=
+                                     ChecksumOf(*manifest, fragment)) {
       break;
     }
     fragments.push_back(fragment);

@@ -280,9 +280,9 @@ void Loop::CloseReads(Turn& turn) {
 
 void Loop::FinishReads(Turn& turn) {
   const LoopStats& stats = *turn.stats;
-  for (auto& [group, what] : turn.damage) {
+  for (auto& [group, damage] : turn.damage) {
     snapshots_.post(group,
-                    [what = std::move(what)](Replica& replica, Turn& next) {
+                    [what = std::move(damage)](Replica& replica, Turn& next) {
                       replica.snapshots().OnDamage(what, next);
                     });
   }

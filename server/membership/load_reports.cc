@@ -89,7 +89,7 @@ void LoadReports::Said(const kv::ClusterMap& map, const LoadReport& report) {
     for (auto& [slot, mean] : known.busiest) {
       const auto said = std::find_if(
           group.busiest.begin(), group.busiest.end(),
-          [slot = slot](const auto& entry) { return entry.first == slot; });
+          [wanted = slot](const auto& entry) { return entry.first == wanted; });
       add(&mean,
           said == group.busiest.end() ? 0 : static_cast<double>(said->second));
     }

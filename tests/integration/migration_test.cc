@@ -449,6 +449,9 @@ TEST_F(MigrationTest, ARedisThatFails) {
   expect(opening + "*2\r\n$1\r\n0", kUnreachable, "closed the connection");
   expect(opening + "-LOADING wait\r\n", kUnreachable, "SCAN failed: LOADING");
   expect(opening + "*2000000000\r\n", kNo, "a reply has more than");
+  std::string nested;
+  for (int depth = 0; depth < 500'000; ++depth) nested += "*1\r\n";
+  expect(opening + nested + ":1\r\n", kNo, "Redis server");
   expect(opening + "$500000000\r\n" + std::string(size_t{33} << 20, 'x'), kNo,
          "exceeds 32 MiB");
   const ScriptedRedis echo({"-ERR unknown command 'AUTH', args: 's3cret'\r\n"});

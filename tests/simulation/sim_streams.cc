@@ -51,7 +51,7 @@ void SnapshotStreams::StartWaiting(int to) {
     if (stream.from < 0) {
       End(number, absl::UnavailableError("no address"), kMillisecond);
     } else {
-      Hop(number, true, 0, [this, number = number] { Begin(number); });
+      Hop(number, true, 0, [this, opened = number] { Begin(opened); });
     }
   }
 }

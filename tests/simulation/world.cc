@@ -629,9 +629,9 @@ void World::CheckHistories() {
     const SimServer* leader = LeaderOf(map->OwnerOf(SlotOf(key)));
     test::Stored final_value;
     const_cast<SimServer*>(leader)->host()->ForEachReplica(
-        [&, &key = key](const server::Replica& replica) {
-          if (replica.group() != map->OwnerOf(SlotOf(key))) return;
-          const auto value = replica.machine().Get(key);
+        [&, &wanted = key](const server::Replica& replica) {
+          if (replica.group() != map->OwnerOf(SlotOf(wanted))) return;
+          const auto value = replica.machine().Get(wanted);
           if (value.ok() && value->found) final_value = value->value;
         });
     violation = test::CheckAppends(operations, key, final_value);

@@ -14,6 +14,8 @@ cp "$root/run" real-run
 mkdir -p .local/tools .local/redis-clients tests/redis/clients
 touch tests/redis/clients/package.json .local/redis-clients/installed.json
 unset KV739_NO_INSTALL
+export KV739_OS_RELEASE=$dir/.local/os-release
+echo VERSION_CODENAME=trixie >"$KV739_OS_RELEASE"
 
 # mock FILE <SCRIPT
 mock() { { echo '#!/bin/bash' && cat; } >"$1" && chmod +x "$1"; }
@@ -67,6 +69,15 @@ check 2 0 'no such part' deep ''
 
 APT_ERROR='Could not get lock /var/lib/apt/lists/lock' check 0 3 'waiting .*lists/lock' install format
 APT_ERROR='No space left' check 1 1 'No space left' install format
+
+printf 'VERSION_CODENAME=xia\nUBUNTU_CODENAME=noble\n' >"$KV739_OS_RELEASE"
+APT_ERROR='No space left' check 1 1 'No space left' install format
+echo VERSION_CODENAME=jammy >"$KV739_OS_RELEASE"
+mock .local/tools/pkg-config <<<'[[ $2 != rocksdb && $2 != lua5.1-cjson ]]'
+mkdir config && touch config/local.conf
+check 1 0 'Debian calls: librocksdb-dev lua-cjson-dev.*docker build' up
+check 0 0 'continuing without installing.*clang-format' install format
+OSTYPE=darwin23 check 1 0 'needs Linux.*docker build' up
 
 ci() { PATH=$dir/.local/tools:$PATH TMPDIR=$dir/.local .ci/run >.local/output 2>&1; }
 ci || { cat .local/output && exit 1; }

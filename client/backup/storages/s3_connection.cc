@@ -139,7 +139,7 @@ class CurlTransfer {
     }
     header_bytes_ += line.size();
     return header_bytes_ <= kMaxResponseHeaderBytes &&
- ++header_lines_ <= kMaxResponseHeaders;
+           ++header_lines_ <= kMaxResponseHeaders;
   }
 
   // libcurl calls it at least once a second.

@@ -56,7 +56,8 @@ std::vector<std::string> S3Headers(const S3Request& request,
       absl::FormatTime("%Y%m%dT%H%M%SZ", now, absl::UTCTimeZone());
   const std::string body_digest = HexSha256(request.body);
   std::map<std::string, std::string> values = {
-      {"host", std::string(absl::StripSuffix(host, scheme == "https" ? ":443" : ":80"))},
+      {"host", std::string(absl::StripSuffix(
+                   host, scheme == "https" ? ":443" : ":80"))},
       {"x-amz-content-sha256", body_digest},
       {"x-amz-date", time}};
   if (!credentials.token.empty()) {
@@ -72,9 +73,11 @@ std::vector<std::string> S3Headers(const S3Request& request,
 
   std::vector<std::string> headers;
   std::string names;
-  std::string canonical = absl::StrCat(
-      put ? "PUT" : request.method == S3Request::Method::kGet ? "GET" : "DELETE",
-      "\n/", path, "\n", query, "\n");
+  std::string canonical =
+      absl::StrCat(put                                         ? "PUT"
+                   : request.method == S3Request::Method::kGet ? "GET"
+                                                               : "DELETE",
+                   "\n/", path, "\n", query, "\n");
   for (const auto& [name, value] : values) {
     headers.push_back(absl::StrCat(name, ": ", value));
     absl::StrAppend(&names, names.empty() ? "" : ";", name);
@@ -89,8 +92,8 @@ std::vector<std::string> S3Headers(const S3Request& request,
     key = HmacSha256(key, part);
   }
   const std::string signature =
-      HmacSha256(key, absl::StrCat("AWS4-HMAC-SHA256\n", time, "\n", scope, "\n",
-                                   HexSha256(canonical)));
+      HmacSha256(key, absl::StrCat("AWS4-HMAC-SHA256\n", time, "\n", scope,
+                                   "\n", HexSha256(canonical)));
   headers.push_back(absl::StrCat(
       "authorization: AWS4-HMAC-SHA256 Credential=", credentials.key_id, "/",
       scope, ", SignedHeaders=", names,

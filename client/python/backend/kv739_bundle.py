@@ -4,6 +4,7 @@ The copies are not patched. Instead, kv739/_library.py loads them in the order o
 file `load_order`, so that the loader never has to search for one.
 """
 
+import os
 import re
 import shutil
 import subprocess
@@ -23,6 +24,7 @@ def bundle(library: Path, scratch: Path) -> Dict[str, bytes]:
     order = sorted(needed, key=lambda name: (len(_dependencies(needed[name])), name))
     files = {name: path.read_bytes() for name, path in needed.items()}
     files["load_order"] = "".join(f"{name}\n" for name in order).encode()
+    files["built_with"] = (os.confstr("CS_GNU_LIBC_VERSION") or "").encode()
     files[NAME] = _stripped(library, scratch / NAME).read_bytes()
     return files
 

@@ -119,4 +119,4 @@ def _advice() -> str:
     missing = _missing_packages()
     if missing:
         return "Install the missing packages, and try again:\n  apt install " + " ".join(missing)
-    return "The build needs these packages of Debian 12, or equivalents: " + " ".join(_PACKAGES)
+    return "The build needs these packages of Debian, or equivalents: " + " ".join(_PACKAGES)

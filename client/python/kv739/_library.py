@@ -29,10 +29,12 @@ FileName = Union[str, "os.PathLike[str]"]
 
 def _load_bundled(directory: Path) -> Tuple[ctypes.CDLL, ctypes.PyDLL]:
     """Loads the library that a wheel carries, after the libraries that it needs."""
+    # The system's copies get security updates, and other modules may be using them. But
+    # those of another release differ under the same name: gRPC follows its Abseil.
+    same_release = (directory / "built_with").read_text() == os.confstr("CS_GNU_LIBC_VERSION")
     for name in (directory / "load_order").read_text().split():
-        # The system's copy gets security updates, and other modules may be using it.
         try:
-            ctypes.CDLL(name)
+            ctypes.CDLL(name if same_release else str(directory / name))
         except OSError:
             ctypes.CDLL(str(directory / name))
     library = str(directory / _NAME)

@@ -36,15 +36,19 @@ built.restype = kv739._library.c_char_p
 assert built().decode().split()[0] == importlib.metadata.version("kv739")
 """
 
-# As on a system without gRPC: loading by name fails, so the wheel must have everything.
-ONLY_BUNDLED = """
-import ctypes, re
+# On a system without gRPC, loading by name fails, so the wheel must have everything.
+WITHOUT_GRPC = """
+import ctypes
 class ByPath(ctypes.CDLL):
     def __init__(self, name):
         if "/" not in name:
             raise OSError(name)
         super().__init__(name)
 ctypes.CDLL = ByPath
+"""
+ON_ANOTHER_RELEASE = "import os; os.confstr = lambda name: 'glibc 99'"
+ONLY_BUNDLED = """
+import re
 import kv739
 pattern = r"/.*/lib(?:grpc|gpr|absl|protobuf|upb|re2|cares|xxhash|address_sorting).*"
 loaded = set(re.findall(pattern, open("/proc/self/maps").read()))
@@ -106,13 +110,14 @@ class BuiltLibraryTest(PipTest):
         source = ROOT / "client/python"
         self.call(self.python, "-m", "pip", "wheel", "-w", "wheels", source, **variables)
         self.install_and_use(next(self.scratch.glob("wheels/kv739-*.whl")))
-        self.call(self.python, "-c", ONLY_BUNDLED)
+        for system in (WITHOUT_GRPC, ON_ANOTHER_RELEASE):
+            self.call(self.python, "-c", system + ONLY_BUNDLED)
         packages = self.call(self.python, "-c", "import site; print(site.getsitepackages()[0])")
         server = os.environ["SERVERS"].split()[0]
         script = ROOT / "tests/integration/languages.sh"
         self.call(script, "Python, gRPC", server, "unused", PYTHONPATH=packages)
 
-    @unittest.skipUnless(os.path.isfile("/usr/share/doc/libgrpc29/copyright"), "no Debian notices")
+    @unittest.skipUnless(os.path.isfile("/usr/share/doc/libgrpc-dev/copyright"), "no Debian notices")
     def test_the_notices_include_the_licenses_that_they_name(self) -> None:
         program = ("import kv739_bundle, sys; "
                    "print(kv739_bundle.licenses(sys.argv[1])['Apache-2.0'].decode())")

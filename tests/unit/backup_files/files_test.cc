@@ -19,6 +19,7 @@
 #include "client/backup/files/record_reader.h"
 #include "client/backup/files/verify.h"
 #include "kv/base/fields.h"
+#include "kv/base/text_encoding.h"
 #include "tests/support/backup_builder.h"
 #include "tests/support/memory_storage.h"
 #include "tests/support/paths.h"
@@ -223,7 +224,7 @@ TEST_P(AnyBackupFiles, OnlyManifestsWithNamespacesHaveFormat2) {
                             FileContent::kManifest, repository_.key())
                 .value(),
             kv::EncodeFields(repository_.ReadManifest(added).value()) +
-                absl::HexStringToBytes("01016102702f0102ac020506"));
+                *DecodeHex("01016102702f0102ac020506"));
 
   Manifest overlapping = repository_.ReadManifest(added).value().manifest;
   overlapping.namespaces = List{{"a", "p"}, {"b", "p/"}};

@@ -22,7 +22,7 @@ kv739_tests(kv_store_tests PREFIX kv_
   TESTS store/engine_test.cc store/store_damage_test.cc store/store_faults_test.cc
     store/buffered_engine_test.cc store/direct_write_test.cc store/rocks_log_test.cc
     store/engine_full_disk_test.cc store/value_cache_test.cc store/rocks_disk_test.cc
-    store/cached_read_test.cc
+    store/cached_read_test.cc store/rocks_versions_test.cc
   SECOND store/direct_write_test.cc store/engine_full_disk_test.cc
   APART store/buffered_engine_test.cc
   COVERS kv/store/

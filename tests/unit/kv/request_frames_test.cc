@@ -4,6 +4,7 @@
 #include <string>
 
 #include "absl/strings/escaping.h"
+#include "kv/base/text_encoding.h"
 #include "kv/request/frames.h"
 #include "kv/request/range.h"
 #include "tests/support/requests.h"
@@ -97,8 +98,7 @@ TEST(RequestFrames, RangesAndSessionReadsHaveOnlyTheGeneralForm) {
 }
 
 TEST(RequestFrames, OnlyARangeCanBeReversed) {
-  const std::string scan =
-      absl::HexStringToBytes("01060040") + std::string(16, '\0');
+  const std::string scan = *DecodeHex("01060040") + std::string(16, '\0');
   Reader in(scan);
   Request request;
   Attempt attempt;
@@ -116,8 +116,7 @@ TEST(RequestFrames, ResultsOfRangesAndSessionReadsAreAsDocumented) {
                                           .served_slots = "s"});
   ExpectResultBytes({.page = page}, "004400000100016e010173");
 
-  const std::string unknown_method =
-      absl::HexStringToBytes("004400000100016e040173");
+  const std::string unknown_method = *DecodeHex("004400000100016e040173");
   Reader in(unknown_method);
   Result result;
   EXPECT_FALSE(ReadResult(&in, &result));
@@ -166,8 +165,7 @@ TEST(RequestFrames, OnlyNewClientsAreToldTheTimeToLive) {
 
 TEST(RequestFrames, UnknownOptionsAndSeveralStepsAreMalformed) {
   for (const char* start : {"0102808001", "020200"}) {
-    const std::string bytes =
-        absl::HexStringToBytes(start) + std::string(16, '\0');
+    const std::string bytes = *DecodeHex(start) + std::string(16, '\0');
     Reader in(bytes);
     Request request;
     Attempt attempt;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/text_encoding.h"
 #include "kv/format/stored_value.h"
 #include "kv/request/backup.h"
 #include "kv/request/feed.h"
@@ -60,8 +61,8 @@ TEST(HashValueFormat, KeepsTheOrderAndRejectsAllOtherBytes) {
   EXPECT_EQ(DecodeHash(bytes), fields);
   for (const char* hex : {"", "01", "0201610131", "010161", "0101610231",
                           "010161013101610132", "01ffffffffffffffffff0100"}) {
-    EXPECT_FALSE(DecodeHash(absl::HexStringToBytes(hex))) << hex;
-    EXPECT_FALSE(IsEncodedHash(absl::HexStringToBytes(hex))) << hex;
+    EXPECT_FALSE(DecodeHash(*DecodeHex(hex))) << hex;
+    EXPECT_FALSE(IsEncodedHash(*DecodeHex(hex))) << hex;
   }
 }
 

@@ -18,6 +18,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "kv/base/text_encoding.h"
 #include "tests/support/process.h"
 
 namespace kv739::backup {
@@ -51,7 +52,7 @@ std::string UrlDecode(const std::string& text) {
   std::string result;
   for (size_t i = 0; i < text.size(); ++i) {
     if (text[i] == '%') {
-      result += absl::HexStringToBytes(text.substr(i + 1, 2));
+      result += *DecodeHex(text.substr(i + 1, 2));
       i += 2;
     } else {
       result += text[i];

@@ -29,8 +29,11 @@ redisReader* NewBoundedReader() {
     // The type of the size depends on the version of hiredis.
     functions.createArray = [](const redisReadTask* task, auto size) -> void* {
       int depth = 0;
-      for (const auto* above = task->parent; above; above = above->parent) ++depth;
-      if (static_cast<size_t>(size) > kMaxReplyElements || depth > kMaxReplyDepth) return nullptr;
+      for (const auto* above = task->parent; above; above = above->parent)
+        ++depth;
+      if (static_cast<size_t>(size) > kMaxReplyElements ||
+          depth > kMaxReplyDepth)
+        return nullptr;
       return kPlain.createArray(task, size);
     };
     return functions;
@@ -123,10 +126,11 @@ absl::StatusOr<Reply> Connection::Receive() {
     void* reply = nullptr;
     if (redisReaderGetReply(reader_.get(), &reply) != REDIS_OK) {
       if (reader_->err == REDIS_ERR_OOM) {  // see NewBoundedReader()
-        return absl::FailedPreconditionError(absl::StrCat(
-            "a reply has more than ", kMaxReplyElements,
-            " elements, or is nested too deeply: delete stream entries of that size, and check that "
-            "this is a Redis server"));
+        return absl::FailedPreconditionError(
+            absl::StrCat("a reply has more than ", kMaxReplyElements,
+                         " elements, or is nested too deeply: delete stream "
+                         "entries of that size, and check that "
+                         "this is a Redis server"));
       }
       return absl::FailedPreconditionError(
           absl::StrCat("cannot parse the reply (", Printable(reader_->errstr),
