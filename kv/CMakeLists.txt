@@ -6,7 +6,7 @@ file(GLOB ring_sources CONFIGURE_DEPENDS base/*.cc net/*.cc cluster/*.cc request
 kv739_library(kv739_ring ${ring_sources})
 target_link_libraries(kv739_ring PUBLIC absl::status absl::statusor absl::strings
   absl::any_invocable absl::cleanup absl::flat_hash_map absl::flat_hash_set absl::inlined_vector absl::span
-  PkgConfig::XXHASH OpenSSL::SSL Threads::Threads resolv)
+  PkgConfig::XXHASH OpenSSL::SSL OpenSSL::Crypto Threads::Threads resolv)
 kv739_unity(kv739_ring MERGE ALL)
 if(KV739_CLIENT_ONLY)
   return()

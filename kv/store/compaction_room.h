@@ -1,9 +1,10 @@
 // Whether compactions find room on the disk. One writes its output beside what
-// it merges, as much again at worst, and RocksDB 7.8 lets it write until the
+// it merges, as much again at worst, and RocksDB lets it write until the
 // disk is full. Without one nothing is lost: the store goes on with more files.
 //
-// The steps of rocks_compaction.h choose their own reserve, and wait for the
-// automatic compaction that is running.
+// The steps of rocks_compaction.h choose their own reserve, and never run
+// beside an automatic compaction. Even one that has failed keeps RocksDB from
+// deleting newer files, for the second that it waits afterwards.
 //
 // Threads: any; Begin() and End() by the one that compacts.
 #ifndef KV739_KV_COMPACTION_ROOM_H_
@@ -14,8 +15,11 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <optional>
+#include <utility>
+#include <vector>
 
 namespace kv739::kv {
 
@@ -37,19 +41,42 @@ class CompactionRoom {
                     std::max(free / 4, free - std::min(free, reserve_)));
   }
 
-  // Of an automatic compaction.
-  void Begin() {
-    compacting_ = this;
-    const std::lock_guard lock(mutex_);
-    running_ = true;
+  // `start` queues RocksDB's job for an automatic compaction, which ends with
+  // EndJob(). It is called now, or by ReleaseAutomatic().
+  void AddJob(std::function<void()> start) {
+    {
+      const std::lock_guard lock(mutex_);
+      if (held_) return held_jobs_.push_back(std::move(start));
+      ++jobs_;
+    }
+    start();
   }
+  void EndJob() {
+    const std::lock_guard lock(mutex_);
+    --jobs_;
+    ended_.notify_all();
+  }
+  // Starts no more jobs, and returns when none is running, or after Stop().
+  void HoldAutomatic() {
+    std::unique_lock lock(mutex_);
+    held_ = true;
+    ended_.wait(lock, [this] { return jobs_ == 0 || stopped_; });
+  }
+  void ReleaseAutomatic() {
+    std::unique_lock lock(mutex_);
+    held_ = false;
+    auto jobs = std::exchange(held_jobs_, {});
+    lock.unlock();
+    for (auto& start : jobs) AddJob(std::move(start));
+  }
+
+  // Of an automatic compaction, inside its job.
+  void Begin() { compacting_ = this; }
   enum class Outcome { kDone, kNoRoom, kOther };
   // kNoRoom: the disk was full, or MayBegin() or MayWrite() said no.
   void End(Outcome outcome) {
     compacting_ = nullptr;
     const std::lock_guard lock(mutex_);
-    running_ = false;
-    ended_.notify_all();
     if (outcome == Outcome::kOther) return;
     if (outcome == Outcome::kDone) {
       too_little_ = 0;
@@ -70,13 +97,11 @@ class CompactionRoom {
     lacking_.store(false, std::memory_order_release);
   }
 
-  // Returns when no automatic compaction is running, or after Stop().
-  // `expected`: one seems to have chosen its files and may be about to begin.
-  void WaitForAutomatic(bool expected) {
-    constexpr std::chrono::milliseconds kTimeToBegin(50);
+  // Lets an ingestion finish, whose end RocksDB does not announce to a step.
+  void WaitAfterConflict() {
+    constexpr std::chrono::milliseconds kPause(50);
     std::unique_lock lock(mutex_);
-    if (expected && !stopped_) ended_.wait_for(lock, kTimeToBegin);
-    ended_.wait(lock, [this] { return !running_ || stopped_; });
+    ended_.wait_for(lock, kPause, [this] { return stopped(); });
   }
   // Like Begin() and End(), for a step that leaves `reserve_bytes` free.
   void BeginStep(uint64_t reserve_bytes) {
@@ -128,7 +153,9 @@ class CompactionRoom {
   std::atomic<bool> lacking_{false};
   std::mutex mutex_;  // guards what follows
   std::condition_variable ended_;
-  bool running_ = false;
+  int jobs_ = 0;  // started, and not ended
+  bool held_ = false;
+  std::vector<std::function<void()>> held_jobs_;
   bool tried_ = false;       // the one under way has begun to write
   uint64_t began_with_ = 0;  // so much was free then
   uint64_t too_little_ = 0;  // the same of one that failed; 0: none has

@@ -9,6 +9,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -25,7 +26,7 @@ using TableFiles = std::vector<TableFile>;
 // Automatic compactions wait for a step, and writers for them.
 constexpr uint64_t kMaxStepBytes = uint64_t{1} << 30;
 constexpr uint64_t kMaxStepFileBytes = 64 << 20;
-// Attempts at a step whose files an automatic compaction takes first.
+// Attempts at a step whose key range an ingestion is using.
 constexpr int kStepAttempts = 100;
 // Each step that does not fit fills the disk for a moment.
 constexpr int kMaxStepsWithoutSpace = 4;
@@ -74,11 +75,54 @@ class StepPartitionerFactory : public rocksdb::SstPartitionerFactory {
   }
 };
 
+using JobFunction = void (*)(void*);
+
+class SteppingEnv : public rocksdb::EnvWrapper {
+ public:
+  SteppingEnv(std::unique_ptr<rocksdb::Env> env,
+              std::shared_ptr<CompactionRoom> room)
+      : EnvWrapper(std::move(env)), room_(std::move(room)) {
+    // The defaults are adapters for an older interface.
+    file_system_ = target()->GetFileSystem();
+    system_clock_ = target()->GetSystemClock();
+  }
+
+  void Schedule(JobFunction run, void* argument, Priority pool, void* tag,
+                JobFunction cancel) override {
+    if (pool != LOW)
+      return target()->Schedule(run, argument, pool, tag, cancel);
+    room_->AddJob([=, this] {
+      target()->Schedule(&Finish<&Job::run>,
+                         new Job{run, cancel, argument, room_}, pool, tag,
+                         &Finish<&Job::cancel>);
+    });
+  }
+
+ private:
+  struct Job {
+    JobFunction run;
+    JobFunction cancel;
+    void* argument;
+    std::shared_ptr<CompactionRoom> room;  // the store may close before the end
+  };
+  template <JobFunction Job::*kFunction>
+  static void Finish(void* pointer) {
+    const std::unique_ptr<Job> job(static_cast<Job*>(pointer));
+    if (const JobFunction function = (*job).*kFunction) function(job->argument);
+    job->room->EndJob();
+  }
+
+  const std::shared_ptr<CompactionRoom> room_;
+};
+
 class StepwiseCompaction {
  public:
   StepwiseCompaction(rocksdb::DB* db, CompactionRoom* room,
                      absl::FunctionRef<absl::Status()> after_step)
       : db_(db), room_(room), after_step_(after_step) {}
+  ~StepwiseCompaction() { room_->ReleaseAutomatic(); }
+  StepwiseCompaction(const StepwiseCompaction&) = delete;
+  StepwiseCompaction& operator=(const StepwiseCompaction&) = delete;
 
   absl::Status Run(uint64_t live_bytes) {
     Refresh();
@@ -249,12 +293,22 @@ class StepwiseCompaction {
     }
   }
 
+  // Between steps. On a nearly full disk only if writers need it, because
+  // RocksDB merges the steps' small files into large ones that no later step
+  // has room for.
+  bool AutomaticMayRun() const {
+    return budget_ == kMaxStepBytes ||
+           std::ssize(FilesOf(0)) >
+               db_->GetOptions().level0_file_num_compaction_trigger;
+  }
+
   // Returns the step that was tried; an empty one after an error.
   Step Execute(absl::FunctionRef<Step()> plan) {
     for (int attempt = 1;
          error_.ok() && steps_without_space_ < kMaxStepsWithoutSpace;
          ++attempt) {
-      room_->WaitForAutomatic(/*expected=*/attempt > 1);
+      if (attempt > 1) room_->WaitAfterConflict();
+      room_->HoldAutomatic();
       if (room_->stopped()) {
         error_ = absl::CancelledError("the compaction was stopped");
         break;
@@ -263,6 +317,7 @@ class StepwiseCompaction {
       Step step = plan();
       if (step.files.empty()) return step;
       const rocksdb::Status status = CompactFiles(step);
+      if (AutomaticMayRun()) room_->ReleaseAutomatic();
       error_ = after_step_();
       if (room_->stopped()) continue;
       if (status.IsNoSpace()) ++steps_without_space_;
@@ -358,6 +413,11 @@ absl::StatusOr<bool> DeleteGarbageFiles(rocksdb::DB* db,
 
 std::shared_ptr<rocksdb::SstPartitionerFactory> NewStepPartitioner() {
   return std::make_shared<StepPartitionerFactory>();
+}
+
+std::unique_ptr<rocksdb::Env> NewSteppingEnv(
+    std::unique_ptr<rocksdb::Env> env, std::shared_ptr<CompactionRoom> room) {
+  return std::make_unique<SteppingEnv>(std::move(env), std::move(room));
 }
 
 absl::Status CompactInSteps(rocksdb::DB* db, CompactionRoom* room,

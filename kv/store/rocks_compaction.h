@@ -9,16 +9,17 @@
 // Facts of RocksDB that this relies on:
 // - CompactFiles() adds the input files that correctness requires, and fails if
 //   another compaction uses one. It runs on the calling thread and notifies no
-//   listener. No automatic compaction is scheduled meanwhile.
+//   listener. Automatic compactions run in the pool of low priority.
 // - Version 7.8 cuts output files only between keys, never inside a deleted
 //   range that has none. Files that share a deleted range are compacted
-//   together. Later versions may merge a piece downwards before a step does.
+//   together.
 // - A deleted key that no file below spans is dropped, so no cut is made there.
 // - DeleteFile() does not keep a compaction from choosing the file meanwhile.
 // - In the last level, a file whose sequence numbers are 0 has no garbage.
 #ifndef KV739_KV_STORE_ROCKS_COMPACTION_H_
 #define KV739_KV_STORE_ROCKS_COMPACTION_H_
 
+#include <rocksdb/env.h>
 #include <rocksdb/sst_partitioner.h>
 
 #include <cstdint>
@@ -36,6 +37,9 @@ namespace kv739::kv {
 
 // The store must be opened with this. It does not affect other compactions.
 std::shared_ptr<rocksdb::SstPartitionerFactory> NewStepPartitioner();
+// And with this: `env`, whose automatic compactions start through `room`.
+std::unique_ptr<rocksdb::Env> NewSteppingEnv(
+    std::unique_ptr<rocksdb::Env> env, std::shared_ptr<CompactionRoom> room);
 
 // See Engine::Compact(). `live_bytes` is the expected size afterwards.
 // `after_step` runs after each step; its error ends the compaction.

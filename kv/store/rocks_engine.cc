@@ -463,11 +463,12 @@ absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(
                kMaxWriteBuffers * options.write_buffer_bytes),
       options.low_memory);
   auto errors = std::make_shared<RocksErrors>(room, options.room_to_open_bytes);
-  std::unique_ptr<rocksdb::Env> env =
+  std::unique_ptr<rocksdb::Env> env = NewSteppingEnv(
       rocksdb::NewCompositeEnv(std::make_shared<RocksFileSystem>(
           (options.env != nullptr ? options.env : rocksdb::Env::Default())
               ->GetFileSystem(),
-          dir, room));
+          dir, room)),
+      room);
   rocksdb::Options rocks = MakeOptions(dir, env.get(), options);
   rocks.listeners.push_back(errors);
   rocksdb::DB* raw = nullptr;

@@ -13,7 +13,8 @@ constexpr char kExitPayload[] = "kv739/exit";
 }  // namespace
 
 absl::Status WithExit(absl::Status status, ExitCode code) {
-  status.SetPayload(kExitPayload, absl::Cord(absl::StrCat(int{code})));
+  status.SetPayload(kExitPayload,
+                    absl::Cord(absl::AlphaNum(int{code}).Piece()));
   return status;
 }
 

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <rocksdb/db.h>
 #include <rocksdb/filter_policy.h>
+#include <rocksdb/snapshot.h>
 #include <rocksdb/table.h>
 
 #include <cstdlib>
@@ -25,8 +26,8 @@ namespace {
 // So long that a record of the manifest crosses a block.
 std::string LongKey(char letter) { return std::string(4000, letter); }
 
-// Above old values of a to l lie files that begin inside the deleted range
-// from b to k, and have new values of every second key.
+// Above old values of a to l lie files that begin inside a deleted range, at
+// values that a snapshot has kept. Only a, g and l are left.
 void WriteNewerStore(const std::string& dir) {
   std::filesystem::remove_all(dir);
   rocksdb::BlockBasedTableOptions table;
@@ -56,10 +57,12 @@ void WriteNewerStore(const std::string& dir) {
     ASSERT_TRUE(db->Put({}, LongKey(letter), "old").ok());
   }
   compact(0, 6);
-  ASSERT_TRUE(db->DeleteRange({}, db->DefaultColumnFamily(), "b", "l").ok());
-  for (char letter = 'a'; letter <= 'l'; letter += 2) {
-    ASSERT_TRUE(db->Put({}, LongKey(letter), "new").ok());
+  for (char letter = 'a'; letter < 'l'; ++letter) {
+    ASSERT_TRUE(db->Put({}, LongKey(letter), "kept").ok());
   }
+  const rocksdb::ManagedSnapshot snapshot(db.get());
+  ASSERT_TRUE(db->DeleteRange({}, db->DefaultColumnFamily(), "b", "l").ok());
+  ASSERT_TRUE(db->Put({}, LongKey('g'), "new").ok());
   compact(0, 4);
   compact(4, 5);
 }
@@ -68,7 +71,10 @@ class NewerStoreTest : public ::testing::Test {
  protected:
   NewerStoreTest() {
     const std::string fixture = test::SourcePath("tests/fixtures/rocksdb_9");
-    if (std::getenv("KV739_WRITE_FIXTURE")) WriteNewerStore(fixture);
+    if (std::getenv("KV739_WRITE_FIXTURE")) {
+      WriteNewerStore(fixture);
+      std::filesystem::remove(fixture + "/LOG");
+    }
     std::filesystem::copy(fixture, dir_);
     manifest_ = dir_ + "/" + test::ReadFile(dir_ + "/CURRENT");
     absl::StripTrailingAsciiWhitespace(&manifest_);
@@ -85,7 +91,7 @@ class NewerStoreTest : public ::testing::Test {
         ASSERT_TRUE(found.ok());
         values += *found ? value : "-";
       }
-      EXPECT_EQ(values, "new-new-new-new-new-newold");
+      EXPECT_EQ(values, "kept-----new----old");
       ASSERT_TRUE((*engine)->Compact().ok());
     }
   }
