@@ -68,8 +68,9 @@ install_packages() {
     conda_tool kubernetes-helm helm
   fi
   if [[ " $* " == *' kubernetes '* ]]; then
-    conda_tool kubernetes-client=1.34 kubectl
-    conda_tool kubernetes-server=1.34 kube-apiserver kube-controller-manager
+    # The oldest version that the chart accepts.
+    conda_tool kubernetes-client=1.29 kubectl
+    conda_tool kubernetes-server=1.29 kube-scheduler kube-apiserver kube-controller-manager
   fi
   if [[ " $* " == *' compare '* ]]; then
     unpack_tool etcd-server usr/bin/etcd

@@ -11,7 +11,7 @@ spec:
   # No server is ready without the others, so OrderedReady would wait for ever.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # Longer than DNS caches keep a pod's old address (30 s).
+  # From Kubernetes 1.34 on, this halts an update whose pods fail soon after they are ready.
   minReadySeconds: 35
   selector:
     matchLabels:
@@ -33,17 +33,20 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       # For production, use DoNotSchedule: the first placement is permanent if
-      # volumes are bound to a zone.
+      # volumes are bound to a zone. Nodes are only a preference, because zones with
+      # different numbers of nodes may allow no placement that is even over both.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: kv739
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: kv739
@@ -99,6 +102,9 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            # Updates and node drains stop the next pod only when this one is ready. Until
+            # then, DNS caches (30 s) must have forgotten this pod's old address.
+            initialDelaySeconds: 35
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

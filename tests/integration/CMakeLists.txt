@@ -101,11 +101,11 @@ foreach(case manifests own_name published_ports pods_in_order scaling pods_at_on
 endforeach()
 set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABELS "integration;long")
 
-# The Helm chart: what it renders, and its releases on a real API server.
+# The Helm chart: what it renders, and its releases on a real control plane.
 add_test(NAME chart_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.py)
 set_tests_properties(chart_test PROPERTIES LABELS integration TIMEOUT 300
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
-foreach(case maintenance restore released_manifests)
+foreach(case maintenance restore released_chart released_manifests)
   add_test(NAME chart_${case}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart_cluster.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(chart_${case} PROPERTIES LABELS "integration;long" TIMEOUT 2400

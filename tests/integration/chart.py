@@ -19,9 +19,9 @@ def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True)
 
 
-def helm(values: str) -> subprocess.CompletedProcess[str]:
-    return run("helm", "template", "shop", ROOT / "config/helm/kv739", "--namespace=prod",
-               "--set=image=kv739:1", f"--set={values}")
+def helm(values: str, *options: str, release: str = "shop") -> subprocess.CompletedProcess[str]:
+    return run("helm", "template", release, ROOT / "config/helm/kv739", "--namespace=prod",
+               "--set=image=kv739:1", f"--set={values}", *options)
 
 
 class Chart(unittest.TestCase):
@@ -67,11 +67,37 @@ class Chart(unittest.TestCase):
             "settings.server.stop_delay_ms=2m": "stop_delay_ms",
             "restore.claim=shop-kv739-backup": "its own backup",
             "monitoring.alerts=true": "serviceMonitor",
+            "restore.claim=c,restore.args={--replace}": "delete newer data",
+            "userId=0": "userId",
+            **{f"resources.limits.memory={limit}": "at least 256Mi"
+               for limit in ("255Mi", "256M", "0.2Gi", "2e8", "2048", "512m")},
         }.items():
             with self.subTest(values):
                 result = helm(values)
                 self.assertNotEqual(result.returncode, 0)
                 self.assertIn(reason, result.stderr)
+
+    def test_values_at_their_limits_are_accepted(self) -> None:
+        for limit in ("256Mi", "0.25Gi", "268435456", "3e8", "1Ti", "null"):
+            self.output(helm(f"resources.limits.memory={limit}"))
+        self.output(helm("restore.claim=c,restore.args={--replace}", "--is-upgrade"))
+
+    def test_names_fit_into_labels(self) -> None:
+        self.output(helm("", release="x" * 46))
+        self.assertIn("shorter release name", helm("", release="x" * 47).stderr)
+
+    def test_long_tests_use_the_oldest_accepted_kubernetes(self) -> None:
+        chart = yaml.safe_load((ROOT / "config/helm/kv739/Chart.yaml").read_text())
+        oldest = chart["kubeVersion"].removeprefix(">=").removesuffix(".0-0")
+        self.assertIn(f"kubernetes-server={oldest} ", (ROOT / "cmake/install.sh").read_text())
+
+    def test_all_pods_have_the_chosen_user(self) -> None:
+        for value, user in (("null", 10739), ("1000620000", 1000620000), ("auto", None)):
+            objects = self.render(f"userId={value},restore.claim=c")
+            for kind in ("StatefulSet", "Deployment", "Job"):
+                context = objects[kind]["spec"]["template"]["spec"]["securityContext"]
+                self.assertEqual({context.get(field) for field in
+                                  ("runAsUser", "runAsGroup", "fsGroup")}, {user})
 
     def test_changed_settings_restart_the_servers(self) -> None:
         first, second = (self.render(f"settings.log.level={level}")["StatefulSet"]["spec"]
@@ -104,6 +130,8 @@ class Chart(unittest.TestCase):
         (self.home / "rules.yml").write_text(yaml.dump(rules))
         self.output(run("promtool", "check", "rules", self.home / "rules.yml"))
         self.assertNotRegex(str(rules), rf"\b(up|raft_\w+|kv739_\w+)\b(?!{{{matcher})")
+        for rule in rules["groups"][0]["rules"]:
+            self.assertEqual(rule["labels"].pop("namespace"), "prod")
         original = yaml.safe_load((ROOT / "config/alerts.yml").read_text())
         self.assertEqual(str(rules).replace(f"{{{matcher}}}", "").replace(f"{matcher}, ", ""),
                          str(original).replace('{job="kv739"}', ""))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the commands of docs/operating/kubernetes.md against a real API server, under load.
+"""Runs the commands of docs/operating/kubernetes.md against a real control plane, under load.
 
     tests/integration/chart_cluster.py [--build DIR] CASE
 
@@ -15,6 +15,7 @@ import os
 import random
 import re
 import shlex
+import shutil
 import socket
 import ssl
 import subprocess
@@ -65,6 +66,12 @@ class Site(Kubernetes):
             result = self.until(line, attempt)
             check(result.returncode == 0, result)
         return result.stdout
+
+    def try_helm(self, *arguments: str) -> str:
+        """Changes nothing. Returns the error, if the chart rejects the command."""
+        result = self.network.cluster.call(
+            ["helm", "-n", "kv739", *arguments, "--dry-run=server", "kv739", "config/helm/kv739"])
+        return result.stderr if result.returncode else ""
 
     def kv739(self, arguments: str) -> str:
         return self.run(f"kubectl -n kv739 exec {self.name}-0 -- kv739 {arguments}")
@@ -181,17 +188,44 @@ def rollout(site: Site) -> None:
     with site.load():
         site.run(*commands("Update"))
         check(all(pod.spec["image"].endswith(":v2") for pod in site.pods.values()), "new pods")
+    starts = sorted(pod.started_at for pod in site.pods.values() if pod.is_server)
+    check(all(second - first > 35 for first, second in itertools.pairwise(starts)),
+          f"an update must outlast the DNS caches after each pod: {starts}")
+
+
+def server_down(site: Site) -> None:
+    def upgrade(*values: str) -> str:
+        return site.try_helm("upgrade", "--reset-then-reuse-values",
+                             *(f"--set={value}" for value in values))
+
+    site.run("kubectl taint nodes --all closed:NoSchedule", "kubectl -n kv739 delete pod kv739-4")
+    check(not upgrade("image=other"), "an upgrade may begin with the server that is down")
+    site.run("kubectl -n kv739 delete pod kv739-0")
+    for change in ("image=other", "settings.log.level=warn", "resources.limits.memory=4Gi"):
+        check("while kv739-0 is not ready" in upgrade(change), change)
+    check(not upgrade("replicas=6"), "more servers stop none")
+    force = upgrade("image=other").split()[-1]
+    check(not upgrade("image=other", force), force)
+    site.run("helm -n kv739 upgrade kv739 config/helm/kv739 --reuse-values --set " + force)
+    check(force not in upgrade("image=other") != "", "the next upgrade is checked again")
+    site.run("kubectl taint nodes --all closed-")
+    site.until("five endpoints", lambda: len(site.endpoints.get("kv739", [])) == 5)
 
 
 def volumes(site: Site) -> None:
     with site.load(may_fail=True):
+        pods = dict(site.pods)
+        site.run(*commands("Enlarge the volumes"),
+                 "kubectl -n kv739 rollout status statefulset/kv739")
+        check(site.pods == pods, "larger volumes need no restart")
         for ordinal in range(5):
             name, old = f"kv739-{ordinal}", site.volumes[f"data-kv739-{ordinal}"]
             committed = max(site.metric("raft_committed_index"))
             site.run(*(line.replace("kv739-2", name) for line in commands("Replace a volume")))
             wait_for(f"{name} is ready", lambda: name in site.pods and site.pods[name].ready,
                      PATIENCE_S)
-            check(site.volumes[f"data-{name}"] != old, "a new volume")
+            new = site.volumes[f"data-{name}"]
+            check(new != old and shutil.disk_usage(new).total == 20 << 30, "a new, larger volume")
             # The copy is too fast to be overtaken by the next deletion, so check it directly.
             applied = site.metric("kv739_applied_index", site.pods[name].container.address)
             check(applied >= [committed], f"{name} is ready without its data: {applied}")
@@ -226,7 +260,7 @@ def full_volumes(site: Site) -> None:
 
 def maintenance(network: Network) -> None:
     with installed(network) as site:
-        for step in (volumes, full_volumes, rollout, scaling):
+        for step in (server_down, volumes, full_volumes, rollout, scaling):
             step(site)
             site.check_keys()
 
@@ -241,19 +275,39 @@ def restore(network: Network) -> None:
         site.until("a newer restore point", lambda: time.monotonic() - stopped - 1 > min(
             site.metric("kv739_backup_age_seconds"), default=PATIENCE_S))
         uninstall, *install = commands("Restore a lost cluster")
-        site.run(uninstall, "kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
+        site.run(uninstall)
+        check(not site.try_helm("install", "--set=image=kv739,restore.claim=other",
+                                "--set=restore.args={--replace}"), "--replace over old volumes")
+        site.run("kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
         site.name = "kv739-b"
         site.run("kubectl -n kv739 rollout status statefulset/kv739-b")
         key = site.acknowledged[-1]
         check(site.http("GET", f"/v1/kv/{key}") == (200, key), "a read through the new Service")
         site.until("the new backup", lambda: "restore point" in "".join(
             pod.container.log() for name, pod in dict(site.pods).items() if "-b-backup" in name))
+        jobs = "kubectl -n kv739 get jobs -o jsonpath={.items[*].metadata.uid}"
+        first = site.run(jobs)
+        check(site.run("helm -n kv739 upgrade kv739-b config/helm/kv739 --reuse-values",
+                       "helm -n kv739 rollback kv739-b", jobs) == first, "only one restore")
+
+
+def extract(commit: str) -> str:
+    """A command that puts the files of an earlier release into old/config."""
+    archive = f"git -C {shlex.quote(str(fixture.ROOT))} archive {commit} config"
+    return f"mkdir old && {archive} | tar -xC old"
+
+
+def released_chart(network: Network) -> None:
+    install, *wait = commands("Install")
+    # The chart of 0.4.0 cannot place its pods on these nodes otherwise.
+    install = install.replace("config/", "old/config/") + " --set whenUnsatisfiable=ScheduleAnyway"
+    with installed(network, extract("f03ea896"), install, *wait) as site:
+        rollout(site)
 
 
 def released_manifests(network: Network) -> None:
-    old = f"git -C {shlex.quote(str(fixture.ROOT))} archive 49e51dcb config/kubernetes"  # 0.3.0
     apply, wait = commands("Without Helm")
-    with (installed(network, f"mkdir old && {old} | tar -xC old",
+    with (installed(network, extract("49e51dcb"),  # 0.3.0
                     apply.replace("config/", "old/config/"), wait) as site,
           site.load(may_fail=True)):
         site.run(apply, wait, *commands("Replace a volume"), wait)
@@ -262,5 +316,6 @@ def released_manifests(network: Network) -> None:
 
 
 if __name__ == "__main__":
-    require("etcd", "helm", "kubectl", "kube-apiserver", "kube-controller-manager")
-    sys.exit(containers.main(maintenance, restore, released_manifests))
+    require("etcd", "helm", "kubectl", "kube-apiserver", "kube-controller-manager",
+            "kube-scheduler")
+    sys.exit(containers.main(maintenance, restore, released_chart, released_manifests))

@@ -1,4 +1,4 @@
-"""A real Kubernetes API server and controller manager, with imitated nodes and Services."""
+"""A real Kubernetes control plane, with imitated nodes, volumes and Services."""
 
 import base64
 import contextlib
@@ -22,8 +22,10 @@ from fixture import check, wait_for
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
 SLICES = f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices"
 CONTROLLERS = ("statefulset,deployment,replicaset,job,endpointslice,disruption,serviceaccount,"
-               "pvc-protection,garbagecollector")
-ZONES = 3
+               "pvc-protection,persistentvolume-binder,garbagecollector")
+ZONE = "topology.kubernetes.io/zone"
+# The zone of each node. No placement of five pods is even over both the zones and the workers.
+NODES = {"a1": "a", "a2": "a", "a3": "a", "b1": "b", "c1": "c", "control-plane": "d"}
 
 
 @contextlib.contextmanager
@@ -63,14 +65,16 @@ class Pod:
         self.started = self.stopping = False
         self.ready = not self.is_server
         self.results: dict[str, list[bool]] = {"startup": [], "liveness": [], "readiness": []}
-        self.probed_at = dict.fromkeys(self.results, 0.0)
+        self.probe_at = {
+            kind: self.started_at + self.spec.get(f"{kind}Probe", {}).get("initialDelaySeconds", 0)
+            for kind in self.results}
 
     def run_probes(self) -> None:
         for kind in ("liveness", "readiness") if self.started else ("startup",):
             settings, results = self.spec[f"{kind}Probe"], self.results[kind]
-            if time.monotonic() < self.probed_at[kind] + settings["periodSeconds"]:
+            if time.monotonic() < self.probe_at[kind]:
                 continue
-            self.probed_at[kind] = time.monotonic()
+            self.probe_at[kind] = time.monotonic() + settings["periodSeconds"]
             results.append(probe(self.container, kind, self.spec)[0] == 200)
             passes = any(results[-settings["failureThreshold"] :])
             if kind == "readiness":
@@ -126,6 +130,7 @@ class Kubernetes:
             f"--advertise-address={GATEWAY}", "--cert-dir=api", "--token-auth-file=tokens.csv",
             "--service-account-issuer=test", "--service-account-key-file=accounts.key",
             "--service-account-signing-key-file=accounts.key",
+            "--disable-admission-plugins=TaintNodesByCondition",
             "--service-cluster-ip-range=10.74.0.0/24"], GOGC="400")
         self.connection = http.client.HTTPSConnection(
             "127.0.0.1", 6443, timeout=60, context=ssl._create_unverified_context())
@@ -138,10 +143,21 @@ class Kubernetes:
             return False
 
         wait_for("the API server", serves)
-        cluster.spawn(["kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0",
-                       "--leader-elect=false", f"--controllers={CONTROLLERS}"], GOGC="400")
-        for zone in range(ZONES):
-            self.api("POST", "/api/v1/nodes", {"metadata": {"name": f"node-{zone}"}})
+        options = ["--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false"]
+        cluster.spawn(["kube-controller-manager", *options, f"--controllers={CONTROLLERS}"],
+                      GOGC="400")
+        cluster.spawn(["kube-scheduler", *options], GOGC="400")
+        for node, zone in NODES.items():
+            taint = {"key": f"node-role.kubernetes.io/{node}", "effect": "NoSchedule"}
+            self.api("POST", "/api/v1/nodes", {
+                "metadata": {"name": node, "labels": {"kubernetes.io/hostname": node, ZONE: zone}},
+                "spec": {"taints": [taint] if node == "control-plane" else []},
+                "status": {"capacity": {"cpu": "16", "memory": "64Gi", "pods": "110"}}})
+        self.api("POST", "/apis/storage.k8s.io/v1/storageclasses", {
+            "metadata": {"name": "zonal",
+                         "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+            "provisioner": "example.com/tmpfs", "volumeBindingMode": "WaitForFirstConsumer",
+            "allowVolumeExpansion": True})
 
     def api(self, method: str, path: str, body: object = None) -> Any:
         kind = "strategic-merge-patch+json" if method == "PATCH" else "json"
@@ -152,28 +168,28 @@ class Kubernetes:
         check(response.status < 300 or response.status == 404, (method, path, text))
         return json.loads(text) if response.status < 300 and text.startswith(b"{") else None
 
-    def schedule(self, item: dict[str, Any]) -> None:
-        name = item["metadata"]["name"]
-        for volume in item["spec"]["volumes"]:
-            if source := volume.get("persistentVolumeClaim"):
-                claim = self.api("GET", f"{CORE}/persistentvolumeclaims/{source['claimName']}")
-                if not claim or "deletionTimestamp" in claim["metadata"]:
-                    return
-                directory = self.volumes[source["claimName"]] = claim["metadata"]["uid"]
-                if not Path(directory).exists():
-                    Path(directory).mkdir()
-                    size = claim["spec"]["resources"]["requests"]["storage"].removesuffix("i")
-                    subprocess.run(["mount", "-t", "tmpfs", f"-osize={size}", "tmpfs", directory],
-                                   check=True)
-                    self.network.cluster.callback(subprocess.run, ["umount", "--lazy", directory])
-        zone = int(item["metadata"]["labels"].get("apps.kubernetes.io/pod-index", 0)) % ZONES
-        # From 1.35 on, the API server copies this label from the node.
-        self.api("PATCH", f"{CORE}/pods/{name}",
-                 {"metadata": {"labels": {"topology.kubernetes.io/zone": f"zone-{zone}"}}})
-        self.api("POST", f"{CORE}/pods/{name}/binding",
-                 {"metadata": {"name": name}, "target": {"name": f"node-{zone}"}})
+    def provision(self, claim: dict[str, Any]) -> None:
+        """Creates a volume in the zone that the scheduler has chosen."""
+        name, directory = claim["metadata"]["name"], claim["metadata"]["uid"]
+        node = claim["metadata"].get("annotations", {}).get("volume.kubernetes.io/selected-node")
+        if not node or Path(directory).exists():
+            return
+        self.volumes[name] = directory
+        Path(directory).mkdir()
+        capacity = claim["spec"]["resources"]["requests"]
+        subprocess.run(["mount", "-t", "tmpfs", f"-osize={capacity['storage'].removesuffix('i')}",
+                        "tmpfs", directory], check=True)
+        self.network.cluster.callback(subprocess.run, ["umount", "--lazy", directory])
+        self.api("POST", "/api/v1/persistentvolumes", {"metadata": {"name": directory}, "spec": {
+            "storageClassName": "zonal", "accessModes": ["ReadWriteOnce"], "capacity": capacity,
+            "claimRef": {"namespace": NAMESPACE, "name": name, "uid": directory},
+            "local": {"path": f"/{directory}"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [
+                {"key": ZONE, "operator": "In", "values": [NODES[node]]}]}]}}}})
 
     def start(self, item: dict[str, Any]) -> Pod:
+        # From 1.35 on, the API server copies this label from the node.
+        item["metadata"]["labels"][ZONE] = NODES[item["spec"]["nodeName"]]
         volumes = item["spec"]["volumes"]
         directories = {
             volume["name"]: self.volumes[volume["persistentVolumeClaim"]["claimName"]]
@@ -214,9 +230,12 @@ class Kubernetes:
             self.pods.pop(name).container.delete()
 
     def sync(self) -> None:
-        """Does the work of the scheduler, the kubelets, kube-proxy and the cluster's DNS."""
+        """Does the work of a volume driver, the kubelets, kube-proxy and the cluster's DNS."""
+        for claim in self.api("GET", f"{CORE}/persistentvolumeclaims")["items"]:
+            self.provision(claim)
         for item in self.api("GET", f"{CORE}/pods")["items"]:
-            (self.sync_pod if "nodeName" in item["spec"] else self.schedule)(item)
+            if "nodeName" in item["spec"]:
+                self.sync_pod(item)
         endpoints: dict[str, list[str]] = {}
         hosts = {}
         for item in self.api("GET", SLICES)["items"]:

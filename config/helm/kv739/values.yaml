@@ -1,5 +1,5 @@
 # docs/operating/kubernetes.md explains these values. NAME is the release's name,
-# with "-kv739" appended unless it contains "kv739".
+# with "-kv739" appended unless it contains "kv739". It may have 52 characters.
 
 # Required: an image built from config/containers/Dockerfile, with its tag.
 image: ""
@@ -7,6 +7,10 @@ imagePullSecrets: []
 
 # At least 3. Remove servers from the cluster before you lower this, except to 0.
 replicas: 5
+
+# An upgrade is rejected if it would stop a server while another is down, except
+# the upgrade that creates this revision of the release.
+forceRevision: 0
 
 # Permanent, and ignored by a cluster that exists.
 hashTags: true
@@ -18,16 +22,19 @@ tlsSecret: ""
 # More names under which HTTP clients reach the servers, such as that of an Ingress.
 hostNames: []
 
-# Each server's volume. Kubernetes rejects later changes of these values.
+# The user and group of all pods, or "auto" if the platform assigns them, as OpenShift does.
+userId: 10739
+
+# Each server's volume. To change these values later, see "Enlarge the volumes" in the manual.
 storage:
   size: 10Gi
   className: ""
 
 resources:
   requests: {cpu: "1", memory: 2Gi}
-  limits: {memory: 2Gi}  # the server fits its caches to this
+  limits: {memory: 2Gi}  # at least 256Mi; the server fits its caches to this
 
-# What happens to a server that cannot be spread evenly over zones and nodes.
+# What happens to a server that cannot be spread evenly over zones.
 # DoNotSchedule needs nodes with a zone label; ScheduleAnyway is for trials.
 whenUnsatisfiable: DoNotSchedule
 nodeSelector: {}

@@ -3,7 +3,11 @@ The name of the objects. It is also the only label that selects the servers, bec
 StatefulSet of config/kubernetes has that selector, and selectors are immutable.
 */}}
 {{- define "kv739.name" -}}
-{{ .Release.Name }}{{ if not (contains "kv739" .Release.Name) }}-kv739{{ end }}
+{{- $name := print .Release.Name (ternary "" "-kv739" (contains "kv739" .Release.Name)) }}
+{{- if gt (len $name) 52 }}
+{{- fail (print "the name " $name " has more than 52 characters, so Kubernetes could not label its pods: choose a shorter release name") }}
+{{- end }}
+{{- $name }}
 {{- end }}
 
 {{- define "kv739.image" -}}
@@ -16,9 +20,13 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
-  runAsUser: 10739
-  runAsGroup: 10739
-  fsGroup: 10739  # may write the volume and read the TLS key
+  {{- if ne (toString .Values.userId) "auto" }}
+  {{- /* `helm upgrade --reuse-values` omits the defaults that the installed chart lacks. */}}
+  {{- $id := .Values.userId | default 10739 | int64 }}
+  runAsUser: {{ $id }}
+  runAsGroup: {{ $id }}
+  fsGroup: {{ $id }}  # may write the volume and read the TLS key
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault

@@ -41,5 +41,7 @@ metadata:
 spec:
   {{- /* Limits every metric to this release's job, so that releases do not alert for each other. */}}
   {{- $rules := regexReplaceAll `\b(raft|kv739)_\w+` (.Files.Get "alerts.yml") `${0}{job="kv739"}` }}
+  {{- /* An AlertmanagerConfig receives only the alerts that have its namespace as a label. */}}
+  {{- $rules = replace "labels: {" (printf "labels: {namespace: %q, " .Release.Namespace) $rules }}
   {{- $rules | replace `"}{` `", ` | replace `job="kv739"` (printf "job=%q" $job) | trim | nindent 2 }}
 {{- end }}

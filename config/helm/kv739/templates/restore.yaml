@@ -12,14 +12,19 @@
 {{- if and .Values.backup.enabled (eq (trimAll "/" $from) (.Values.backup.url | trimAll "/" | default (print $name "-backup"))) }}
 {{- fail (print "this release would write its own backup to " $from ", which it restores: choose another backup.url or release name") }}
 {{- end }}
-{{- /* An upgrade must not restore again. */ -}}
-{{- if and $from .Release.IsInstall -}}
+{{- if and $from .Release.IsInstall }}
+{{- /* Tools that apply the output of `helm template` can repeat the Job. For them, lookup finds nothing. */}}
+{{- if and (contains "--replace" (join " " .Values.restore.args)) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" $name "-0"))) }}
+{{- fail "--replace is only for `helm install` over the volumes of an earlier release, because a repeated Job would delete newer data: remove it from restore.args" }}
+{{- end -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}-restore
   labels:
     app.kubernetes.io/name: {{ $name }}-restore
+  annotations:
+    helm.sh/hook: post-install  # `helm rollback` would create an ordinary Job again
 spec:
   # An attempt fails if the servers have not started yet. The next one continues the work.
   backoffLimit: 10
