@@ -260,7 +260,7 @@ def full_volumes(site: Site) -> None:
 
 def maintenance(network: Network) -> None:
     with installed(network) as site:
-        for step in (server_down, volumes, full_volumes, rollout, scaling):
+        for step in (volumes, server_down, full_volumes, rollout, scaling):
             step(site)
             site.check_keys()
 
