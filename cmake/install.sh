@@ -69,8 +69,8 @@ install_packages() {
   fi
   if [[ " $* " == *' kubernetes '* ]]; then
     # The oldest version that the chart accepts.
-    conda_tool kubernetes-client=1.29 kubectl
-    conda_tool kubernetes-server=1.29 kube-scheduler kube-apiserver kube-controller-manager
+    conda_tool kubernetes-client=1.34 kubectl
+    conda_tool kubernetes-server=1.34 kube-scheduler kube-apiserver kube-controller-manager
   fi
   if [[ " $* " == *' compare '* ]]; then
     unpack_tool etcd-server usr/bin/etcd

@@ -11,7 +11,7 @@ spec:
   # No server is ready without the others, so OrderedReady would wait for ever.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # From Kubernetes 1.34 on, this halts an update whose pods fail soon after they are ready.
+  # Longer than DNS caches keep a pod's old address (30 s).
   minReadySeconds: 35
   selector:
     matchLabels:
@@ -102,9 +102,6 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
-            # Updates and node drains stop the next pod only when this one is ready. Until
-            # then, DNS caches (30 s) must have forgotten this pod's old address.
-            initialDelaySeconds: 35
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -19,9 +19,9 @@ def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True)
 
 
-def helm(values: str, *options: str, release: str = "shop") -> subprocess.CompletedProcess[str]:
+def helm(values: str, release: str = "shop") -> subprocess.CompletedProcess[str]:
     return run("helm", "template", release, ROOT / "config/helm/kv739", "--namespace=prod",
-               "--set=image=kv739:1", f"--set={values}", *options)
+               "--set=image=kv739:1", f"--set={values}")
 
 
 class Chart(unittest.TestCase):
@@ -67,7 +67,6 @@ class Chart(unittest.TestCase):
             "settings.server.stop_delay_ms=2m": "stop_delay_ms",
             "restore.claim=shop-kv739-backup": "its own backup",
             "monitoring.alerts=true": "serviceMonitor",
-            "restore.claim=c,restore.args={--replace}": "delete newer data",
             "userId=0": "userId",
             **{f"resources.limits.memory={limit}": "at least 256Mi"
                for limit in ("255Mi", "256M", "0.2Gi", "2e8", "2048", "512m")},
@@ -80,7 +79,6 @@ class Chart(unittest.TestCase):
     def test_values_at_their_limits_are_accepted(self) -> None:
         for limit in ("256Mi", "0.25Gi", "268435456", "3e8", "1Ti", "null"):
             self.output(helm(f"resources.limits.memory={limit}"))
-        self.output(helm("restore.claim=c,restore.args={--replace}", "--is-upgrade"))
 
     def test_names_fit_into_labels(self) -> None:
         self.output(helm("", release="x" * 46))

@@ -275,10 +275,7 @@ def restore(network: Network) -> None:
         site.until("a newer restore point", lambda: time.monotonic() - stopped - 1 > min(
             site.metric("kv739_backup_age_seconds"), default=PATIENCE_S))
         uninstall, *install = commands("Restore a lost cluster")
-        site.run(uninstall)
-        check(not site.try_helm("install", "--set=image=kv739,restore.claim=other",
-                                "--set=restore.args={--replace}"), "--replace over old volumes")
-        site.run("kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
+        site.run(uninstall, "kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
         site.name = "kv739-b"
         site.run("kubectl -n kv739 rollout status statefulset/kv739-b")
         key = site.acknowledged[-1]

@@ -65,9 +65,7 @@ class Pod:
         self.started = self.stopping = False
         self.ready = not self.is_server
         self.results: dict[str, list[bool]] = {"startup": [], "liveness": [], "readiness": []}
-        self.probe_at = {
-            kind: self.started_at + self.spec.get(f"{kind}Probe", {}).get("initialDelaySeconds", 0)
-            for kind in self.results}
+        self.probe_at = dict.fromkeys(self.results, 0.0)
 
     def run_probes(self) -> None:
         for kind in ("liveness", "readiness") if self.started else ("startup",):

@@ -2,4 +2,5 @@ apiVersion: v2
 name: kv739
 description: A replicated key-value store. See docs/operating/kubernetes.md.
 version: 0.2.0
-kubeVersion: ">=1.29.0-0"
+# Earlier versions ignore minReadySeconds, so an update would not wait between pods.
+kubeVersion: ">=1.34.0-0"

@@ -61,9 +61,6 @@ containers:
       failureThreshold: 6
     readinessProbe:
       httpGet: {path: /readyz, port: https, scheme: HTTPS}
-      # Updates and node drains stop the next pod only when this one is ready. Until
-      # then, DNS caches (30 s) must have forgotten this pod's old address.
-      initialDelaySeconds: 35
       periodSeconds: 2
       timeoutSeconds: 2
       failureThreshold: 3

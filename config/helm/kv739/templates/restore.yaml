@@ -12,11 +12,8 @@
 {{- if and .Values.backup.enabled (eq (trimAll "/" $from) (.Values.backup.url | trimAll "/" | default (print $name "-backup"))) }}
 {{- fail (print "this release would write its own backup to " $from ", which it restores: choose another backup.url or release name") }}
 {{- end }}
-{{- if and $from .Release.IsInstall }}
-{{- /* Tools that apply the output of `helm template` can repeat the Job. For them, lookup finds nothing. */}}
-{{- if and (contains "--replace" (join " " .Values.restore.args)) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" $name "-0"))) }}
-{{- fail "--replace is only for `helm install` over the volumes of an earlier release, because a repeated Job would delete newer data: remove it from restore.args" }}
-{{- end -}}
+{{- /* An upgrade must not restore again. */ -}}
+{{- if and $from .Release.IsInstall -}}
 apiVersion: batch/v1
 kind: Job
 metadata:

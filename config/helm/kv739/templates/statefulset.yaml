@@ -17,7 +17,7 @@ spec:
   # No server is ready without the others, so OrderedReady would wait for ever.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # From Kubernetes 1.34 on, this halts an update whose pods fail soon after they are ready.
+  # Longer than DNS caches keep a pod's old address (30 s).
   minReadySeconds: 35
   selector:
     matchLabels:
