@@ -33,17 +33,20 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       # For production, use DoNotSchedule: the first placement is permanent if
-      # volumes are bound to a zone.
+      # volumes are bound to a zone. Nodes are only a preference, because zones with
+      # different numbers of nodes may allow no placement that is even over both.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: kv739
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: kv739

@@ -20,6 +20,8 @@ metadata:
   name: {{ $name }}-restore
   labels:
     app.kubernetes.io/name: {{ $name }}-restore
+  annotations:
+    helm.sh/hook: post-install  # `helm rollback` would create an ordinary Job again
 spec:
   # An attempt fails if the servers have not started yet. The next one continues the work.
   backoffLimit: 10
