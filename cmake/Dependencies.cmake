@@ -3,6 +3,13 @@ set(CMAKE_FIND_PACKAGE_PREFER_CONFIG TRUE)
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
 find_package(Protobuf 3.21 MODULE REQUIRED)
+# Without this target, gRPC asks pkg-config for RE2 in a dozen ways. On Debian 13 that takes a
+# minute, because pkg-config visits each of Abseil's parts once for every path that leads there.
+find_package(re2 CONFIG QUIET)
+if(NOT TARGET re2::re2)
+  add_library(re2::re2 INTERFACE IMPORTED)
+  set_target_properties(re2::re2 PROPERTIES INTERFACE_COMPILE_OPTIONS -pthread INTERFACE_LINK_LIBRARIES re2)
+endif()
 find_package(gRPC 1.51 CONFIG REQUIRED)
 # Its own version check accepts only an exact match.
 find_package(absl CONFIG REQUIRED)

@@ -70,7 +70,8 @@ class Differential(unittest.TestCase):
                 steps = [Step(0, [command(*line.split(" "))]) for line in script.split("; ")]
                 with self.subTest(name):
                     self.assertEqual(repr(Peer(ports).play(steps)[-1])[:len(reply)], reply)
-                    self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
+                    if not name.endswith("as in Redis 7.2"):  # the reference may be newer
+                        self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
             failures = []
             for seed in range(OPTIONS.first_seed, OPTIONS.first_seed + OPTIONS.seeds):
                 first = seed % len(ports)

@@ -23,6 +23,6 @@ expect "$(cli -n 2 flushdb)" OK
 
 expect "$(cli -n 2 mset small x large 0123456789)" OK
 expect "$(cli -n 2 hset fields a 1 b 2)" 2
-report=$(cli -n 2 --bigkeys)
-expect "$(grep '^Biggest string' <<<"$report")" "Biggest string found '\"large\"' has 10 bytes"
-expect "$(grep '^Biggest  *hash' <<<"$report")" "Biggest   hash found '\"fields\"' has 2 fields"
+report=$(cli -n 2 --bigkeys | tr -d "'")  # redis-cli 7.0 quotes names twice
+expect "$(grep '^Biggest string' <<<"$report")" "Biggest string found \"large\" has 10 bytes"
+expect "$(grep '^Biggest  *hash' <<<"$report")" "Biggest   hash found \"fields\" has 2 fields"
