@@ -43,6 +43,9 @@ void AddValueRules(CLI::App* command, const CLI::Option* escaped) {
                                                 option->get_name(), "=", word));
       }
       std::string value = AsTyped(word);
+      if (option->get_expected_max() == 0 && value.empty() && !word.empty()) {
+        throw CLI::ValidationError("it takes no empty value");
+      }
       // The parser reads 010 as octal.
       while (value.size() > 1 && value[0] == '0' &&
              absl::ascii_isdigit(value[1]) &&
