@@ -125,7 +125,7 @@ command_deep() {
         asan | tsan | coverage) install_packages sanitize ;;
         fuzz | production) install_packages "$part" ;;
         lint) install_packages lint tidy ;;
-        long) install_packages redis_clients kubernetes; conda_tool seaweedfs weed ;;
+        long) install_packages redis_clients kubernetes image; conda_tool seaweedfs weed ;;
       esac
     done
   fi

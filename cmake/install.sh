@@ -25,6 +25,8 @@ declare -Ar PACKAGES=(
     php-illuminate-events php-symfony-lock php-symfony-cache'
   # For the long tests of the Helm chart; and the programs of conda-forge below.
   [kubernetes]='iproute2 python3-yaml'
+  # For the long test of the container image; and docker-compose, from conda-forge.
+  [image]='podman debootstrap'
   [bench]='python3 valgrind'
   # For the benchmarks beside other systems; and Valkey, from conda-forge.
   [compare]='python3 iproute2 etcd-client redis-tools'
@@ -71,6 +73,7 @@ install_packages() {
     conda_tool kubernetes-client=1.34 kubectl
     conda_tool kubernetes-server=1.34 kube-apiserver kube-controller-manager
   fi
+  if [[ " $* " == *' image '* ]]; then conda_tool docker-compose docker-compose; fi
   if [[ " $* " == *' compare '* ]]; then
     unpack_tool etcd-server usr/bin/etcd
     conda_tool valkey-server=9 valkey-server

@@ -1,18 +1,28 @@
 # An image with kv739d and kv739. Build it from the repository root:
 #   docker build -f config/containers/Dockerfile -t kv739 .
-# It runs the server in /etc/kv739/cluster.conf that has the container's name.
+# kv739-start describes what it runs.
 FROM debian:12 AS build
-RUN apt-get update && apt-get install --no-install-recommends -y ca-certificates git
-COPY . /kv739
-RUN cd /kv739 && ./run package
+WORKDIR /kv739
+# A change to the sources repeats neither this installation nor most of the compiling.
+COPY run .
+COPY cmake cmake
+RUN ./run install build production package
+COPY . .
+ARG KV739_JOBS
+RUN --mount=type=cache,target=/root/.cache/ccache ./run package
+RUN cd build/package && sha256sum ./*.deb >packages.sha256
 
 FROM debian:12-slim
+# Without this file, podman 4.3 reuses the next layer although the packages have changed.
+COPY --from=build /kv739/build/package/packages.sha256 /usr/share/kv739/
 RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     apt-get update && \
     apt-get install --no-install-recommends -y ca-certificates curl \
       /packages/lib739kv1_*.deb /packages/kv739_*.deb /packages/kv739-server_*.deb && \
     rm -rf /var/lib/apt/lists/* && \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739
+COPY --chmod=755 config/containers/kv739-start /usr/bin/
+COPY --chmod=644 config/containers/kv739d.yaml /usr/share/kv739/open.yaml
 # The user kv739 owns existing Docker volumes. Kubernetes cannot check runAsNonRoot
 # for a name, so for pods without runAsUser, pass --build-arg RUN_AS=10739:10739.
 ARG RUN_AS=kv739
@@ -27,5 +37,4 @@ STOPSIGNAL SIGTERM
 # sends no secret, so it need not verify the certificate.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s \
   CMD curl -fsk https://localhost:8080/readyz || curl -fsS http://localhost:8080/readyz
-CMD ["kv739d", "--cluster", "/etc/kv739/cluster.conf", "--listen", "auto", \
-     "--data", "/var/lib/kv739/data", "--settings", "/etc/kv739/kv739d.yaml"]
+CMD ["kv739-start"]

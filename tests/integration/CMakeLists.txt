@@ -92,14 +92,19 @@ add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py --build
 set_tests_properties(demo_test PROPERTIES LABELS integration TIMEOUT 300
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
-# config/kubernetes and config/containers, in network namespaces with a DNS server.
-foreach(case manifests own_name published_ports pods_in_order scaling pods_at_once)
+# config/kubernetes, in network namespaces with a DNS server.
+foreach(case manifests own_name pods_in_order scaling pods_at_once)
   add_test(NAME containers_${case}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/containers.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(containers_${case} PROPERTIES LABELS integration TIMEOUT 300
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABELS "integration;long")
+
+# config/containers. The first run compiles the packages, on one core if need be.
+add_test(NAME image_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/image.py)
+set_tests_properties(image_test PROPERTIES LABELS "integration;long" TIMEOUT 7200
+  SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # The Helm chart: what it renders, and its releases on a real API server.
 add_test(NAME chart_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.py)

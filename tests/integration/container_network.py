@@ -69,7 +69,7 @@ class Dns:
 class Container:
     """One process with a network and an address of its own."""
 
-    def __init__(self, cluster: fixture.Cluster, namespace: Path, link: str, address: str) -> None:
+    def __init__(self, cluster: fixture.Sandbox, namespace: Path, link: str, address: str) -> None:
         self.cluster = cluster
         self.enter = ["nsenter", f"--net={namespace}"]
         self.name = namespace.name
@@ -99,7 +99,7 @@ class Container:
 class Network:
     """Moves this process to private namespaces. Raises OSError where that is not allowed."""
 
-    def __init__(self, cluster: fixture.Cluster) -> None:
+    def __init__(self, cluster: fixture.Sandbox) -> None:
         fixture.enter_private_network(required=True)
         clone_newns = 0x20000
         if ctypes.CDLL(None).unshare(clone_newns) != 0:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs servers as config/kubernetes and config/containers describe them, in network namespaces.
+"""Runs servers as config/kubernetes describes them, in network namespaces.
 
     tests/integration/containers.py [--build DIR] CASE
 
@@ -29,7 +29,6 @@ from container_network import Container, Network
 from fixture import check, wait_for
 
 MANIFESTS = fixture.ROOT / "config/kubernetes"
-COMPOSE = fixture.ROOT / "config/containers"
 PAGE = (fixture.ROOT / "docs/operating/kubernetes.md").read_text()
 KUSTOMIZATION = yaml.safe_load((MANIFESTS / "kustomization.yaml").read_text())
 OBJECTS = {(item["kind"], item["metadata"]["name"]): item for name in KUSTOMIZATION["resources"]
@@ -290,38 +289,6 @@ def own_name(network: Network) -> None:
         check(server.delete() == 0, server.log())
 
 
-def published_ports(network: Network) -> None:
-    services = yaml.safe_load((COMPOSE / "compose.yaml").read_text())["services"]
-    for service in services.values():
-        check(all(port.startswith("127.0.0.1:") for port in service.get("ports", [])), service)
-    check(sum("build" in service for service in services.values()) == 1, "one build of the image")
-    dockerfile = (COMPOSE / "Dockerfile").read_text().replace("\\\n", "")
-    (command,) = re.findall(r"^CMD (.*)", dockerfile, re.MULTILINE)
-    servers = {name: network.add(name) for name in services if services[name]["image"] == "kv739"}
-    network.dns.hosts = {name: server.address for name, server in servers.items()}
-    for name, server in servers.items():
-        local = command
-        for volume in services[name]["volumes"]:
-            source, target = volume.split(":")[:2]
-            local = local.replace(target, str(COMPOSE / source) if "/" in source else source)
-        Path(name).mkdir()
-        server.start(json.loads(local), {"KV739_CONFIG": str(COMPOSE / "cluster.conf")})
-    succeeds(servers["kv1"], "kv739 status --wait")
-
-    # Docker passes these requests on unchanged, from the address of its bridge.
-    curl = {"Host": "localhost:8080"}
-    console = curl | {"Origin": "http://localhost:8080", "Sec-Fetch-Site": "same-origin"}
-    other_site = curl | {"Origin": "http://example.com", "Sec-Fetch-Site": "cross-site"}
-    for headers, allowed in ((curl, True), (console, True), (other_site, False)):
-        status, body = request(servers["kv1"], "/v1/kv/greeting", method="PUT", body="hello",
-                               headers=headers)
-        check(200 <= status < 300 if allowed else status == 403, (headers, status, body))
-    check(request(servers["kv1"], "/v1/kv/greeting", headers=curl) == (200, "hello"), "get")
-    check(request(servers["kv1"], "/v1/check", headers=console)[0] == 200, "the console's check")
-    for name in ("kv1", "kv6"):  # the spare is never the leader
-        succeeds(servers[name], "kv739 check")
-
-
 def main(*functions: Callable[[Network], None]) -> int:
     cases = {case.__name__: case for case in functions}
     parser = argparse.ArgumentParser(description=sys.modules["__main__"].__doc__)
@@ -343,4 +310,4 @@ def main(*functions: Callable[[Network], None]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(manifests, own_name, published_ports, pods_in_order, scaling, pods_at_once))
+    sys.exit(main(manifests, own_name, pods_in_order, scaling, pods_at_once))
