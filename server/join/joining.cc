@@ -246,9 +246,13 @@ class Beginner {
       TakeNames(*saved);
     }
     if (identity().address != listen_) {
-      return WrongDirectory(absl::StrCat(Directory(), " belongs to server ",
-                                         identity().address, ", not to ",
-                                         listen_));
+      return WrongDirectory(absl::StrCat(
+          Directory(), " belongs to server ", identity().address, ", not to ",
+          listen_,
+          kv::BeganAsSingle(identity().cluster_id, identity().node)
+              ? "; it began as a single server, so start it without a cluster "
+                "file, or use an empty data directory"
+              : ""));
     }
     const bool same = file_map_->cluster_id == identity().cluster_id;
     Map newest = saved;

@@ -113,7 +113,8 @@ class Network:
                 (cluster.home / name).write_text(text)
                 subprocess.run(["mount", "--bind", cluster.home / name, f"/etc/{name}"], check=True)
                 cluster.callback(subprocess.run, ["umount", "--lazy", f"/etc/{name}"])
-            self.configure([], "link add name br0 type bridge",
+            # Otherwise the bridge's MAC address changes with its ports, and DNS is unreachable.
+            self.configure([], "link add name br0 address 02:00:00:00:07:39 type bridge",
                            f"address add {GATEWAY}/24 dev br0", "link set br0 up")
         except subprocess.CalledProcessError as error:
             raise OSError(str(error)) from error

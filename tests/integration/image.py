@@ -167,10 +167,12 @@ def single_server(network: Network, image: Image) -> None:
     writes_through_published_ports(server)
     server.kill()
 
-    rejects(network, image, volumes | {CLUSTER_FILE: FILES / "cluster.conf"}, "localhost:50051")
+    rejects(network, image, volumes | {CLUSTER_FILE: FILES / "cluster.conf"}, "a single server")
 
     server = Running(network, image, "second", volumes).healthy()
     has_the_writes(server)
+    client = Running(network, image, "app", {}, *"kv739 -c second:50051 get greeting".split())
+    check(client.container.wait() == 0 and client.container.log() == "hello\n", "another container")
     server.stop()
 
     # Mounted settings replace the open ones.
