@@ -69,7 +69,7 @@ class Dns:
 class Container:
     """One process with a network and an address of its own."""
 
-    def __init__(self, cluster: fixture.Cluster, namespace: Path, link: str, address: str) -> None:
+    def __init__(self, cluster: fixture.Sandbox, namespace: Path, link: str, address: str) -> None:
         self.cluster = cluster
         self.enter = ["nsenter", f"--net={namespace}"]
         self.name = namespace.name
@@ -99,7 +99,7 @@ class Container:
 class Network:
     """Moves this process to private namespaces. Raises OSError where that is not allowed."""
 
-    def __init__(self, cluster: fixture.Cluster) -> None:
+    def __init__(self, cluster: fixture.Sandbox) -> None:
         fixture.enter_private_network(required=True)
         clone_newns = 0x20000
         if ctypes.CDLL(None).unshare(clone_newns) != 0:
@@ -113,7 +113,8 @@ class Network:
                 (cluster.home / name).write_text(text)
                 subprocess.run(["mount", "--bind", cluster.home / name, f"/etc/{name}"], check=True)
                 cluster.callback(subprocess.run, ["umount", "--lazy", f"/etc/{name}"])
-            self.configure([], "link add name br0 type bridge",
+            # Otherwise the bridge's MAC address changes with its ports, and DNS is unreachable.
+            self.configure([], "link add name br0 address 02:00:00:00:07:39 type bridge",
                            f"address add {GATEWAY}/24 dev br0", "link set br0 up")
         except subprocess.CalledProcessError as error:
             raise OSError(str(error)) from error
