@@ -73,7 +73,7 @@ APT_ERROR='No space left' check 1 1 'No space left' install format
 printf 'VERSION_CODENAME=xia\nUBUNTU_CODENAME=noble\n' >"$KV739_OS_RELEASE"
 APT_ERROR='No space left' check 1 1 'No space left' install format
 echo VERSION_CODENAME=jammy >"$KV739_OS_RELEASE"
-mock .local/tools/pkg-config <<<'[[ $2 != rocksdb && $2 != lua5.1-cjson ]]'
+mock .local/tools/pkg-config <<<'[[ $* != *rocksdb && $* != *lua5.1-cjson ]]'
 mkdir config && touch config/local.conf
 check 1 0 'Debian calls: librocksdb-dev lua-cjson-dev.*docker build' up
 check 0 0 'continuing without installing.*clang-format' install format

@@ -117,7 +117,7 @@ class BuiltLibraryTest(PipTest):
         script = ROOT / "tests/integration/languages.sh"
         self.call(script, "Python, gRPC", server, "unused", PYTHONPATH=packages)
 
-    @unittest.skipUnless(os.path.isfile("/usr/share/doc/libgrpc-dev/copyright"), "no Debian notices")
+    @unittest.skipUnless(os.path.isfile("/usr/share/doc/libgrpc-dev/copyright"), "not Debian")
     def test_the_notices_include_the_licenses_that_they_name(self) -> None:
         program = ("import kv739_bundle, sys; "
                    "print(kv739_bundle.licenses(sys.argv[1])['Apache-2.0'].decode())")
