@@ -75,8 +75,8 @@ command_up() {
     print_cluster "$file"
     return
   fi
-  [[ -x $SERVER ]] || expect 'the first start' 28
   install_packages build
+  [[ -x $SERVER ]] || expect 'the first build' 28
   (install_packages clients) || say "the cluster does not need these; continuing"
   build release kv739d kv739 739kv
   rm -f "$RUN_DIR/tls"

@@ -26,13 +26,13 @@ show_progress() {
     [[ -z $object ]] || { weights[$object]=$weight && total=$((total + weight)); }
   done <<<"$1"
   [[ ! -t 2 ]] || erase=$'\r\e[K'
-  while IFS= read -r line; do
+  while IFS= read -r line || [[ $line ]]; do
     if [[ $line != '[ninja] '* ]]; then
       printf %s "$erase" >&2
       [[ $line == 'ninja: no work to do.' ]] || printf '%s\n' "$line"
       continue
     fi
-    weight=${weights[${line##* }]:-}
+    object=${line##* } weight=${weights[${object:-none}]:-}
     [[ $weight ]] || continue
     finished=$((finished + weight)) percent=$((100 * finished / total))
     text="$percent % is compiled"

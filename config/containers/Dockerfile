@@ -20,6 +20,7 @@ RUN --mount=from=build,source=/kv739/build/package,target=/packages \
     apt-get install --no-install-recommends -y ca-certificates curl \
       /packages/lib739kv1_*.deb /packages/kv739_*.deb /packages/kv739-server_*.deb && \
     rm -rf /var/lib/apt/lists/* && \
+    cp /etc/kv739/kv739d.yaml /usr/share/kv739/unchanged.yaml && \
     install -d -o kv739 -g kv739 -m 750 /var/lib/kv739
 COPY --chmod=755 config/containers/kv739-start /usr/bin/
 COPY --chmod=644 config/containers/kv739d.yaml /usr/share/kv739/open.yaml

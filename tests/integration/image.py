@@ -175,13 +175,14 @@ def single_server(network: Network, image: Image) -> None:
     check(client.container.wait() == 0 and client.container.log() == "hello\n", "another container")
     server.stop()
 
-    # Mounted settings replace the open ones.
+    # Mounted settings replace the open ones, even if they set nothing.
     settings = network.cluster.home / "settings.yaml"
-    settings.write_text("log:\n  level: info\n")
+    settings.write_text("# http.remote_writes: true\n")
     settings.chmod(0o644)
     server = Running(network, image, "third", volumes | {SETTINGS: settings}).healthy()
-    has_the_writes(server)
-    check("redis.remote_writes" in server.redis("set", "count", "2"), "a remote write")
+    check(server.run("kv739 get greeting") == "hello", "get")
+    status, body = request(server.container, "/v1/kv/a", method="PUT", body="b", headers=CURL)
+    check(status == 403 and "http.remote_writes" in body, (status, body))
     server.stop()
 
     # Another command, as in the Helm chart.

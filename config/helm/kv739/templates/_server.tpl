@@ -85,7 +85,7 @@ volumes:
 {{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "Ki" 1024 "M" 1e6 "Mi" 1048576 "G" 1e9 "Gi" 1073741824 }}
 {{- $unit := get $units (trimPrefix $number (toString .)) }}
 {{- if and $unit (lt (mulf $number $unit) 268435456.0) }}
-{{- fail (print "resources.limits.memory is " . ", which is too little for a server: set at least 256Mi") }}
+{{- fail (print "resources.limits.memory is " . ", which is too little for a server: set at least 256Mi, and no less than resources.requests.memory") }}
 {{- end }}
 {{- end }}
 
