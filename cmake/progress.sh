@@ -37,7 +37,7 @@ show_progress() {
     finished=$((finished + weight)) percent=$((100 * finished / total))
     text="$percent % is compiled"
     # Earlier, most of the time has gone into units that are still being compiled.
-    ((percent < 10)) || text+=", about $((((SECONDS - start) * (total - finished) / finished + 59) / 60)) min left"
+    ((percent < 10)) || text+=", about $((((SECONDS - start) * (total - finished) / finished) / 60 + 1)) min left"
     if [[ $erase ]]; then
       printf '%s==> %s' "$erase" "$text" >&2
     elif ((percent >= shown + 5 && percent < 100 && SECONDS >= shown_at + 10)); then
