@@ -104,7 +104,7 @@ def slots_cross(cluster):
     cluster.kv739("rebalance", "pause")
     cluster.lead(0, 4)
     for group in ("1", "0"):
-        cluster.kv739("move", "0-255", group, "--wait")
+        cluster.kv739("move", "0-255", group)
         cluster.write()
         cluster.verify(f"slots moved to group {group}")
     cluster.kv739("compact")
@@ -130,7 +130,7 @@ def backups_cross(cluster):
                                      ("b", cluster.other_kv739, cluster.kv739)):
         backs_up("backup", "create", str(cluster.home / name))
         cluster.kv739("del", *list(cluster.expected)[:50])
-        restores("restore", "--replace", "--yes", str(cluster.home / name))
+        restores("restore", "--replace", str(cluster.home / name))
         cluster.verify(f"backup {name} restored by the other system")
 
 
