@@ -121,8 +121,8 @@ def shape_of(reply: Reply) -> Reply:
 
 
 def without_identity(pairs: list[tuple[Reply, Reply]]) -> list[tuple[Reply, Reply]]:
-    identity = (b"server", b"version", b"id", b"modules")
-    return [(name, type(value) if name in identity else value) for name, value in pairs]
+    return [(name, type(value) if name in (b"server", b"version", b"id") else value)
+            for name, value in pairs]
 
 
 def agree(name: bytes, expected: Reply, actual: Reply, tolerance_s: float) -> bool:

@@ -5,6 +5,7 @@
 """
 
 import dataclasses
+import subprocess
 import sys
 import time
 import unittest
@@ -64,14 +65,15 @@ def check_seed(reference: Peer, subject: Peer, seed: int) -> str:
 
 class Differential(unittest.TestCase):
     def test_the_cluster_replies_as_redis_does(self) -> None:
+        if " v=7.0." not in subprocess.check_output(["redis-server", "--version"], text=True):
+            self.skipTest("kv739 replies as Redis 7.0 does, and later versions differ in details")
         with servers.redis() as redis, servers.kv739(OPTIONS.build, groups=3) as cluster:
             reference, ports = Peer([redis]), cluster.redis_ports
             for name, (script, reply) in DOCUMENTED.items():
                 steps = [Step(0, [command(*line.split(" "))]) for line in script.split("; ")]
                 with self.subTest(name):
                     self.assertEqual(repr(Peer(ports).play(steps)[-1])[:len(reply)], reply)
-                    if not name.endswith("as in Redis 7.2"):  # the reference may be newer
-                        self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
+                    self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
             failures = []
             for seed in range(OPTIONS.first_seed, OPTIONS.first_seed + OPTIONS.seeds):
                 first = seed % len(ports)

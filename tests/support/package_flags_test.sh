@@ -38,7 +38,7 @@ END
 
 # The product's targets that are compiled without exceptions.
 without_exceptions() {
-  sed -nE 's|.* -fno-exceptions .* -o ([^ ]*)\.dir/.*|\1|p' "$1" | grep -v '^tests/' | sort -u
+  sed -nE 's|.* -fno-exceptions .*-o ([^ ]*)\.dir/.*|\1|p' "$1" | grep -v '^tests/' | sort -u
 }
 without_exceptions "$package" >"$dir/targets"
 without_exceptions "$developer" | diff - "$dir/targets" || fail 'the builds differ in exceptions'
