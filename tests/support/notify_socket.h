@@ -7,6 +7,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
@@ -30,6 +31,8 @@ class NotifySocket {
       std::abort();
     }
     reader_ = std::thread([this] { Read(); });
+    // A starting thread allocates, and ASan's allocator is not safe to fork.
+    reading_.wait(false);
   }
   ~NotifySocket() {
     shutdown(fd_, SHUT_RDWR);
@@ -51,6 +54,8 @@ class NotifySocket {
 
  private:
   void Read() {
+    reading_ = true;
+    reading_.notify_all();
     char buffer[4096];
     for (ssize_t n; (n = recv(fd_, buffer, sizeof(buffer), 0)) > 0;) {
       const std::lock_guard lock(mutex_);
@@ -60,6 +65,7 @@ class NotifySocket {
   }
 
   const int fd_ = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  std::atomic<bool> reading_ = false;
   std::mutex mutex_;
   std::condition_variable changed_;
   std::vector<std::string> messages_;
