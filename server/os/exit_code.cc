@@ -13,6 +13,7 @@ constexpr char kExitPayload[] = "kv739/exit";
 }  // namespace
 
 absl::Status WithExit(absl::Status status, ExitCode code) {
+  // With clang 19, the constructor from a std::string does not link.
   status.SetPayload(kExitPayload,
                     absl::Cord(absl::AlphaNum(int{code}).Piece()));
   return status;

@@ -44,7 +44,7 @@ void AddValueRules(CLI::App* command, const CLI::Option* escaped) {
       }
       std::string value = AsTyped(word);
       if (option->get_expected_max() == 0 && value.empty() && !word.empty()) {
-        throw CLI::ValidationError("it takes no empty value");
+        throw CLI::ValidationError("must not be empty");
       }
       // The parser reads 010 as octal.
       while (value.size() > 1 && value[0] == '0' &&
