@@ -174,7 +174,7 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
   }
   if (request.extension == nullptr)
     kv::HideHashRoots(!request.IsWrite(), &answer);
-  if (request.IsBlind()) {
+  if (request.IsSet()) {
     // Servers of the first release tell all the same.
     answer.found = false;
     answer.value.clear();

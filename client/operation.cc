@@ -33,7 +33,7 @@ int ErrorOf(kv::Code code) {
 int Operation::code() const {
   if (!result.ok()) return ErrorOf(result.code);
   if (request.IsTransaction()) return result.swapped ? 0 : 1;
-  if (!request.HasKey() || request.IsBlind()) return 0;
+  if (!request.HasKey() || request.IsSet()) return 0;
   return (request.IsConditional() ? result.swapped : result.found) ? 0 : 1;
 }
 

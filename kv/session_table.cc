@@ -165,6 +165,22 @@ bool SessionTable::Close(SessionId id) {
   return true;
 }
 
+std::vector<SessionId> SessionTable::Idlest(uint64_t bytes) const {
+  std::vector<SessionId> idlest;
+  std::vector<uint64_t> sums = {0};  // of the sessions before each
+  for (const Session& session : sessions_) {
+    uint64_t sum = sums.back();
+    for (const Answer& a : session.answers) sum += a.large() ? a.old_size : 0;
+    if (sum == sums.back()) continue;
+    idlest.push_back(session.id);
+    sums.push_back(sum);
+  }
+  if (sums.back() < bytes) return {};
+  const uint64_t wanted = std::max(bytes, sums.back() / 2);
+  idlest.resize(std::ranges::lower_bound(sums, wanted) - sums.begin());
+  return idlest;
+}
+
 void SessionTable::Charge(SessionOwner owner, int64_t sessions, int64_t bytes) {
   const auto share = shares_.try_emplace(owner).first;
   share->second.sessions += sessions;

@@ -109,6 +109,9 @@ class SessionTable {
   // `owner`, `from`: see Command::caller and Command::sessions_from.
   SessionId Open(raft::Index index, SessionOwner owner = 0, uint64_t from = 0);
   bool Close(SessionId session);
+  // The idlest sessions that hold half of the large answers, or `bytes` if that
+  // is more. None if all large answers together are less than `bytes`.
+  std::vector<SessionId> Idlest(uint64_t bytes) const;
 
   // Over the limit of bytes, drop old answers rather than whole sessions.
   void set_drops_answers(bool drops) { drops_answers_ = drops; }

@@ -16,6 +16,7 @@
 #include "kv/format/answer_code.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/most_bytes.h"
 #include "kv/mutation.h"
 #include "kv/pending_writes.h"
 #include "kv/session_table.h"
@@ -104,6 +105,7 @@ class StateMachineImpl : public StateMachine {
     if (entries.empty()) return 0;
     // It is not built again until the engine accepts an empty one.
     if (large_batch_failed_) {
+      if (!needs_room_) batch_->needed_room = 0;
       const absl::Status room = engine_->Apply(batch_.get());
       if (!room.ok()) return room;
     }
@@ -113,13 +115,14 @@ class StateMachineImpl : public StateMachine {
     sessions_->Begin();
     absl::Status status = ApplyAll(entries, results);
     const size_t read_bytes = pending_.read_bytes();
-    large_batch_failed_ =
-        absl::IsResourceExhausted(status) && read_bytes > max_read_bytes;
+    large_batch_failed_ = absl::IsResourceExhausted(status) &&
+                          (read_bytes > max_read_bytes || needs_room_);
     reads_huge_values_ =
         read_bytes >
         (meta_.applied.index - meta_before.applied.index) * kHugeValueBytes;
     if (status.ok()) {
       sessions_->Commit();
+      written_bytes_ += batch_->bytes();
       keys_.Commit();
       transactions_->Commit();
       if (new_configuration_)
@@ -163,6 +166,9 @@ class StateMachineImpl : public StateMachine {
   std::unique_ptr<View> NewView() const override { return engine_->NewView(); }
   uint64_t session_count() const override { return sessions_->size(); }
   uint64_t session_bytes() const override { return sessions_->bytes(); }
+  std::vector<SessionId> IdlestSessions(uint64_t bytes) const override {
+    return sessions_->Idlest(bytes);
+  }
   uint64_t level() const override { return keys_.level(); }
   uint64_t last_session_number() const override { return sessions_->opened(); }
 
@@ -215,6 +221,7 @@ class StateMachineImpl : public StateMachine {
     pending_.Expect(entries.size());
     alone_ = entries.size() == 1;
     wants_old_values_ = results != nullptr;
+    const uint64_t most_bytes = checks_most_bytes ? MostBytesOf(entries) : 0;
     for (; !entries.empty() && !BatchIsFull();
          entries.remove_prefix(std::min(entries.size(), kChunk))) {
       absl::Status status = ApplyChunk(entries.subspan(0, kChunk), results);
@@ -233,13 +240,28 @@ class StateMachineImpl : public StateMachine {
       if (!status.ok()) return status;
     }
     batch_->Put(meta_key_, EncodeMeta(meta_));
+    KV739_KV_CHECK(most_bytes == 0 || batch_->bytes() <= most_bytes,
+                   "entries write more than MostBytes() allows");
     if (changed_directory_ != nullptr) {
       batch_->Put(DirectoryKey(group_), EncodeClusterMap(*changed_directory_));
     }
     if (changed_slots_ != nullptr) {
       batch_->Put(SlotTableKey(group_), EncodeSlotTable(*changed_slots_));
     }
+    batch_->needed_room = needs_room_ ? batch_->bytes() : 0;
     return engine_->Apply(batch_.get());
+  }
+
+  // 0 if an entry has no bound.
+  uint64_t MostBytesOf(absl::Span<const raft::Entry> entries) const {
+    // Older answers may be deleted, and the group's own records are rewritten.
+    uint64_t bytes = sessions_->bytes() / 3 + transactions_->finish_bytes() +
+                     keys_.feed().table().Encode().size() + 4096;
+    for (const raft::Entry& entry : entries) {
+      if (!NamesKeys(entry)) return 0;
+      bytes += MostBytes(*DecodeCommand(*entry.data));
+    }
+    return bytes;
   }
 
   // An entry that is ready to be applied.
@@ -662,7 +684,7 @@ class StateMachineImpl : public StateMachine {
     const Action action = ActionOf(command);
     const bool tells =
         command.op != Op::kSet && !command.options.Has(Option::kBlind);
-    result->existed = tells && old.existed;
+    result->existed = (tells || action == Action::kDelete) && old.existed;
     const std::optional<Version> expected = ExpectedVersion(command);
     if (expected && item.version() != *expected &&
         !(KV739_PLANTED(C6_stale_compare) && item.version() > *expected)) {
@@ -724,6 +746,12 @@ class StateMachineImpl : public StateMachine {
 };
 
 }  // namespace
+
+#ifndef KV739_DEBUG
+bool StateMachine::checks_most_bytes = false;
+#else
+bool StateMachine::checks_most_bytes = true;
+#endif
 
 absl::Status StateMachine::Create(Engine* engine, GroupId group,
                                   const raft::Configuration& configuration,

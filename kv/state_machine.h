@@ -111,6 +111,12 @@ class StateMachine : public StateReader {
       size_t max_read_bytes, absl::Span<const raft::Entry> entries,
       std::vector<ApplyResult>* results) = 0;
 
+  // Whether later batches wait until the disk has room for them.
+  void set_needs_room(bool needs) { needs_room_ = needs; }
+  uint64_t written_bytes() const { return written_bytes_; }  // of all batches
+  // Makes every batch check MostBytes(). Debug builds start with it on.
+  static bool checks_most_bytes;
+
   virtual raft::LogPosition applied() const = 0;
   virtual const raft::Configuration& configuration() const = 0;
   virtual Version last_version() const = 0;
@@ -120,6 +126,8 @@ class StateMachine : public StateReader {
   virtual std::unique_ptr<View> NewView() const = 0;
   virtual uint64_t session_count() const = 0;
   virtual uint64_t session_bytes() const = 0;
+  // See SessionTable::Idlest().
+  virtual std::vector<SessionId> IdlestSessions(uint64_t bytes) const = 0;
   virtual uint64_t level() const = 0;  // see RaiseGroupLevel
   // 0: the group has never opened one. By the thread that applies.
   virtual uint64_t last_session_number() const = 0;
@@ -177,6 +185,9 @@ class StateMachine : public StateReader {
 
  protected:
   using StateReader::StateReader;
+
+  bool needs_room_ = false;
+  uint64_t written_bytes_ = 0;
 };
 
 // Of the group as the view has it, which must live longer.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "kv/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 
@@ -173,6 +174,11 @@ absl::Status TransactionApplier::Apply(Prepare prepare) {
                         : EvaluatePart(part, states, prepared->first_version),
                     &result_.old_value);
   result_.version = entry_.index.value();
+  uint64_t value_bytes = 0;
+  for (const KeyUse& use : prepared->keys) {
+    value_bytes += keys_.pending().Name(use.key)->value().size();
+  }
+  prepared->finish_bytes = MostBytesToFinish(part, value_bytes);
   open_.Add(std::move(prepared), batch_);
   return absl::OkStatus();
 }

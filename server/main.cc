@@ -31,7 +31,6 @@
 #include "server/log/logging.h"
 #include "server/log/standard_streams.h"
 #include "server/node.h"
-#include "server/os/disk_monitor.h"
 #include "server/os/open_files.h"
 #include "server/os/service_manager.h"
 #include "server/signal_watcher.h"
@@ -129,39 +128,20 @@ class StopSwitch {
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
-// A server whose disk is full comes back when there is room: whoever makes room
-// need not know that it has to be started. For one that has data; false when
-// it is asked to stop first. The log and the service manager hear of it for as
-// long as it takes, or the latter would end the server.
-bool WaitForRoom(const std::string& data, const Settings& settings,
-                 const absl::Status& why, const Notification* stop,
-                 gateway::StartupProbes* probes) {
-  constexpr uint64_t kLeast = 1 << 20;  // without a reserve
-  const uint64_t reserve = std::max(settings.disk_reserve_bytes, kLeast);
-  DiskMonitor disk(
-      DiskMonitor::OfStoreAndLog(absl::StrCat(data, "/db"),
-                                 absl::StrCat(data, "/wal"), reserve),
-      reserve);
-  disk.Check();
-  // Else it is a quota, or a small disk of the log's own, and only another
-  // start can tell when that has room.
-  const bool visible = disk.low();
+// A server whose ballast is used up comes back when there is room: whoever
+// makes room need not know that it has to be started. For one that has data;
+// false when it is asked to stop first. The log and the service manager hear of
+// it for as long as it takes, or the latter would end the server.
+bool WaitForRoom(const std::string& data, const absl::Status& why,
+                 const Notification* stop, gateway::StartupProbes* probes) {
+  const std::string waiting = absl::StrCat("waiting for free disk space in ",
+                                           data, ": ", why.message());
+  TellServiceManagerToWait(waiting, absl::Seconds(30));
+  probes->SetReason(waiting);
   static LogLimit limit(60);
-  for (int seconds = 0;; ++seconds) {
-    const std::string waiting = absl::StrCat(
-        "waiting for free disk space in ", data, ": ",
-        visible ? absl::StrCat(disk.free_bytes() >> 20, " MiB are free, ",
-                               reserve >> 20, " MiB are needed; ")
-                : "",
-        why.message());
-    TellServiceManagerToWait(waiting, absl::Seconds(30));
-    probes->SetReason(waiting);
-    uint64_t left_out = 0;
-    if (limit.Admit(&left_out)) LogWarn(EventType::kServer, waiting);
-    if (stop->WaitForNotificationWithTimeout(absl::Seconds(1))) return false;
-    disk.Check();
-    if (visible ? !disk.low() : seconds >= 10) break;
-  }
+  uint64_t left_out = 0;
+  if (limit.Admit(&left_out)) LogWarn(EventType::kServer, waiting);
+  if (stop->WaitForNotificationWithTimeout(absl::Seconds(3))) return false;
   // As long as a start may take that has not waited.
   TellServiceManagerToWait("loading data", absl::Minutes(10));
   return true;
@@ -188,6 +168,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
             " client connections; raise it with ulimit -Hn, or with "
             "LimitNOFILE= in the systemd unit");
   }
+  LogInfo(EventType::kServer, DescribeMemory(settings, memory));
   if (const std::string warning = MemoryWarning(settings, memory);
       !warning.empty()) {
     LogWarn(warning);
@@ -236,7 +217,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   auto started = Node::Start(config);
   while (absl::IsResourceExhausted(started.status()) &&
          DataDirectory::HasIdentity(data).value_or(false)) {
-    if (!WaitForRoom(data, settings, started.status(), stop.asked(), &probes)) {
+    if (!WaitForRoom(data, started.status(), stop.asked(), &probes)) {
       LogInfo(EventType::kServer, "server stopped gracefully during startup");
       return kExitStopped;
     }

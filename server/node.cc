@@ -78,10 +78,10 @@ namespace {
 
 constexpr char kOpeningStore[] = "opening the store and the write-ahead log";
 
-http::Limits HttpLimitsWithin(const MemoryBudget& memory) {
+http::Limits HttpLimitsOf(const Settings& settings) {
   http::Limits limits;
-  limits.request_memory = memory.Scale(limits.request_memory, 8 << 20);
-  limits.response_memory = memory.Scale(limits.response_memory, 16 << 20);
+  limits.request_memory = settings.memory.http_requests;
+  limits.response_memory = settings.memory.http_responses;
   return limits;
 }
 
@@ -194,6 +194,7 @@ class NodeImpl : public Node {
     return node != nullptr ? node->address.ToString() : std::string();
   }
   void RecordHistory();
+  void RestartIfOutOfSpace(const absl::Status& status) const;
   void HintPeerAddresses() const;
   std::vector<PeerConnectionStats> PeerStats() const;
   // Any thread, while this server serves.
@@ -246,6 +247,7 @@ class NodeImpl : public Node {
   std::unique_ptr<AuditLog> audit_log_;
   std::unique_ptr<DataDirectory> directory_;
   std::unique_ptr<AddressKeeper> address_keeper_;  // null: peers are configured
+  std::unique_ptr<kv::SpaceLedger> disk_;
   std::unique_ptr<kv::Engine> engine_;
   std::unique_ptr<wal::FileSystem> file_system_;
   std::unique_ptr<wal::Wal> wal_;
@@ -258,9 +260,9 @@ class NodeImpl : public Node {
   std::unique_ptr<BackgroundThread> background_;
   std::unique_ptr<BackgroundThread> size_background_;
   std::unique_ptr<BackgroundThread> disk_background_;
+  std::unique_ptr<BackgroundThread> flush_background_;
   std::unique_ptr<BackgroundThread> readers_;
   std::unique_ptr<MapSaver> map_saver_;
-  std::unique_ptr<DiskMonitor> disk_;
   std::unique_ptr<SpaceReclaimer> reclaimer_;
   std::unique_ptr<ResourceMonitor> resources_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
@@ -474,9 +476,11 @@ void NodeImpl::OnNewMap() {
 }
 
 absl::Status NodeImpl::OpenStorage() {
+  disk_ = kv::SpaceLedger::Open(directory_->db_path(), directory_->wal_path(),
+                                settings_.disk_reserve_bytes);
   auto storage = OpenServerStorage({settings_, memory_.bytes, directory_.get(),
                                     file_system_.get(), membership_.first,
-                                    self_.id, HasOnlyCopy()});
+                                    self_.id, HasOnlyCopy(), disk_.get()});
   if (!storage.ok()) return storage.status();
   engine_ = std::move(storage->engine);
   wal_ = std::move(storage->wal);
@@ -519,18 +523,17 @@ absl::Status NodeImpl::Listen() {
   options.tls_connection_age_s = settings_.tls_grpc_connection_age_s;
   options.stop_delay_ms = settings_.stop_delay_ms;
   StreamLimits& stream = options.key_value.stream;
-  stream.max_waiting_bytes = memory_.Scale(stream.max_waiting_bytes, 16 << 20);
-  stream.max_total_bytes = memory_.Scale(stream.max_total_bytes, 16 << 20);
-  stream.events->limit = memory_.Scale(stream.events->limit, 8 << 20);
+  const MemoryLimits& memory = settings_.memory;
+  stream.max_waiting_bytes = memory.results_of_connection;
+  stream.max_total_bytes = memory.results;
+  stream.events->limit = memory.sent_events;
   options.key_value.watch.events = stream.events;
-  // Room for the largest message, in both.
-  stream.max_unfinished_bytes =
-      memory_.Scale(stream.max_unfinished_bytes, 32 << 20);
-  options.max_grpc_bytes = memory_.Scale(options.max_grpc_bytes, 64 << 20);
+  stream.max_unfinished_bytes = memory.unfinished_requests;
+  options.max_grpc_bytes = memory.grpc;
   ForwardLimits forward;
-  forward.bytes = memory_.Scale(forward.bytes, 16 << 20);
-  forward.group_bytes = memory_.Scale(forward.group_bytes, 8 << 20);
-  forward.watch_bytes = memory_.Scale(forward.watch_bytes, 16 << 20);
+  forward.bytes = memory.forwarded;
+  forward.group_bytes = memory.forwarded_to_group;
+  forward.watch_bytes = memory.fetched_events;
   forwarder_ = EmbeddedClient::Make(
       &maps_, {address_, forward, credentials_.access, options.counts});
   options.forwarder = forwarder_.get();
@@ -650,8 +653,16 @@ absl::Status NodeImpl::StartHost() {
             replica.state.entries.size() == 1 ? " entry" : " entries",
             " to replay, ", replica.state.hard_state.term);
   }
+  disk_->Check();
+  if (disk_->full()) LogWarn(EventType::kStorage, disk_->Describe());
+  disk_->SetWaiting(true);
   wal_thread_ = wal::WalThread::Start(
-      wal_.get(), [](const absl::Status& status) { DieOf(status); });
+      wal_.get(),
+      [this](const absl::Status& status) {
+        if (!absl::IsResourceExhausted(status)) DieOf(status);
+        RestartIfOutOfSpace(status);
+      },
+      nullptr, disk_->log());
   GrpcSnapshotFetcher::Options fetches;
   fetches.self.cluster_id = directory_->identity().cluster_id;
   fetches.self.from = self_.id;
@@ -675,16 +686,14 @@ absl::Status NodeImpl::StartHost() {
   parts.size_background = size_background_.get();
   disk_background_ = std::make_unique<BackgroundThread>();
   parts.disk_background = disk_background_.get();
-  disk_ = std::make_unique<DiskMonitor>(
-      DiskMonitor::OfStoreAndLog(directory_->db_path(), directory_->wal_path(),
-                                 settings_.disk_reserve_bytes),
-      settings_.disk_reserve_bytes);
+  flush_background_ = std::make_unique<BackgroundThread>();
+  parts.flush_background = flush_background_.get();
   parts.disk = disk_.get();
   parts.remember_lost_log = [this](raft::GroupId group, const LostLog& log) {
     return directory_->AddLostLog(group, log);
   };
   reclaimer_ = std::make_unique<SpaceReclaimer>(SpaceReclaimer::Parts{
-      engine_.get(), [this] { return disk_->low(); },
+      engine_.get(), disk_.get(),
       [this](bool trimming) { wal_thread_->SetTrimming(trimming); }});
   resources_ = std::make_unique<ResourceMonitor>(ResourceMonitor::Parts{
       directory_->db_path(), memory_.bytes,
@@ -697,6 +706,12 @@ absl::Status NodeImpl::StartHost() {
   parts.slow_log = slow_log_.get();
   logged_map_ = maps_.Get();
   parts.look_after = [this] {
+    if (disk_->has_waiters()) {
+      reclaimer_->Respond(absl::ResourceExhaustedError(
+          "not enough free disk space to compact; remove other files or "
+          "enlarge the disk"));
+    }
+    RestartIfOutOfSpace(engine_->background_error());
     if (address_keeper_ != nullptr) {
       const absl::Status status = address_keeper_->Step().status();
       if (!status.ok()) DieOf(status);
@@ -756,6 +771,12 @@ absl::Status NodeImpl::StartHost() {
   return absl::OkStatus();
 }
 
+// Writes wait for space. They fail only at a stop, or on a file system that
+// copies on write and so breaks its allocations.
+void NodeImpl::RestartIfOutOfSpace(const absl::Status& status) const {
+  if (absl::IsResourceExhausted(status) && disk_->waits()) StartAfresh(status);
+}
+
 void NodeImpl::RecordHistory() {
   if (!history_->Due()) return;
   host_->CollectStats(
@@ -799,7 +820,7 @@ Condition NodeImpl::ReadCondition() const {
   Condition condition;
   if (disk_->known()) {
     condition.disk = {disk_->free_bytes(), disk_->reserve_bytes(),
-                      disk_->low() ? disk_->Describe() : std::string(),
+                      disk_->full() ? disk_->Describe() : std::string(),
                       resources_->disk_total_bytes()};
   }
   condition.store = engine_->background_error();
@@ -836,7 +857,7 @@ MetricsOptions NodeImpl::MetricsAt(const std::string& server,
   MetricsOptions options;
   options.host = settings_.metrics_host;
   options.server = server;
-  options.limits = HttpLimitsWithin(memory_);
+  options.limits = HttpLimitsOf(settings_);
   options.access = credentials_.access;
   options.port = settings_.metrics_port != 0
                      ? static_cast<uint16_t>(settings_.metrics_port)
@@ -892,7 +913,7 @@ void NodeImpl::MakeGateway() {
 // The metrics' port carries the same, so a port that another program has is no
 // reason to keep away from the cluster.
 void NodeImpl::StartHttp() {
-  http::Limits limits = HttpLimitsWithin(memory_);
+  http::Limits limits = HttpLimitsOf(settings_);
   limits.connections =
       std::clamp<uint64_t>(CurrentOpenFiles().for_clients / 4, 16, 1024);
   limits.followers =
@@ -915,7 +936,6 @@ void NodeImpl::StartHttp() {
 
 absl::Status NodeImpl::StartRedis() {
   auto started = redis::FrontEnd::Start({&settings_,
-                                         memory_,
                                          &file_,
                                          self_.address,
                                          self_.http_port,
@@ -1079,6 +1099,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
   }
   redis_.reset();  // while this server still takes requests
   HandOver();
+  disk_->SetWaiting(false);
   reclaimer_->Stop();
   seeker_.reset();
   LogInfo(EventType::kServer, "draining requests");
@@ -1091,6 +1112,7 @@ ExitCode NodeImpl::WaitUntilStopped() {
   LogInfo(EventType::kServer, "requests drained");
   metrics_.reset();
   disk_background_->Stop();
+  flush_background_->Stop();
   background_->Stop();
   map_saver_->Save();
   wal_thread_.reset();
@@ -1135,6 +1157,7 @@ void NodeImpl::HandOver() {
 }
 
 void NodeImpl::Release() {
+  if (disk_ != nullptr) disk_->SetWaiting(false);
   if (reclaimer_ != nullptr) reclaimer_->Stop();
   seeker_.reset();
   redis_.reset();
@@ -1148,6 +1171,7 @@ void NodeImpl::Release() {
   if (host_ != nullptr && fetcher_ != nullptr) host_->Stop();
   fetcher_.reset();
   if (disk_background_ != nullptr) disk_background_->Stop();
+  if (flush_background_ != nullptr) flush_background_->Stop();
   if (background_ != nullptr) background_->Stop();
   wal_thread_.reset();
   host_.reset();

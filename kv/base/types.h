@@ -53,7 +53,9 @@ Slot TagSlotOf(absl::string_view key);
 //      connect only to neighbors; reads across groups start with a peek
 //  11  collections, long keys, reservations, and waiting for a collection
 //  12  Redis batches run at the leader, and their commits carry receipts
-inline constexpr uint32_t kFeatureLevel = 12;
+//  13  reports have a server's credit of disk space; a part of a transaction
+//      says whether it adds data; blind deletes
+inline constexpr uint32_t kFeatureLevel = 13;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -67,6 +69,7 @@ inline constexpr uint32_t kNeighborLevel = 10;
 inline constexpr uint32_t kPeekLevel = 10;
 inline constexpr uint32_t kCollectionLevel = 11;
 inline constexpr uint32_t kRedisBatchLevel = 12;
+inline constexpr uint32_t kLedgerLevel = 13;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -15,7 +15,7 @@ namespace {
 
 // Flags of a request.
 constexpr uint8_t kStaleFlag = 1;
-constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind put
+constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind write
 constexpr uint8_t kRequesterSessionFlag = 4;
 constexpr uint8_t kNarrowFlag =
     8;  // a scan of one slot, or a request for one group
@@ -147,7 +147,7 @@ bool ReadEndOfOperation(uint8_t flags, Reader* in, Request* request) {
   request->stale = false;
   if (request->IsConditional()) {
     request->options.Set(Option::kIfVersion, expected);
-  } else if (request->action == Action::kPut &&
+  } else if ((request->row().options & MaskOf(Option::kBlind)) != 0 &&
              (flags & kWithoutValuesFlag) != 0) {
     request->options.Set(Option::kBlind);
   }

@@ -248,7 +248,8 @@ absl::Status ValidateFields(const Step& step) {
     return InvalidRequest("min is greater than max");
   }
   if (step.IsBlind() && step.IsConditional()) {
-    return InvalidRequest("a blind put (set) does not take if_version");
+    return InvalidRequest("a blind ", step.IsSet() ? "put (set)" : row.name,
+                          " does not take if_version");
   }
   if (step.options.Has(Option::kKeepTtl) &&
       (step.options.Has(Option::kTtl) || step.IsBlind())) {

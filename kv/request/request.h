@@ -70,6 +70,14 @@ struct Step {
   }
   bool IsConditional() const { return options.Has(Option::kIfVersion); }
   bool IsBlind() const { return options.Has(Option::kBlind); }
+  // A blind delete still tells whether the key existed.
+  bool IsSet() const { return IsBlind() && action == Action::kPut; }
+  // kBlind only saves work, so it is dropped if some server may not know it.
+  void DropBlindBelow(uint32_t cluster_level) {
+    if (cluster_level < (action == Action::kDelete ? kLedgerLevel : 1)) {
+      options.Clear(Option::kBlind);
+    }
+  }
   // The lowest feature level at which a cluster can execute it.
   uint32_t level() const {
     return std::max(IsConditional() ? row().conditional_level : row().level,

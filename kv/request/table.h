@@ -24,7 +24,7 @@ namespace kv739::kv {
 
 enum class Option : uint8_t {
   kIfVersion,  // write only if the key has this version; 0: if it is absent
-  kBlind,      // do not read or return the old value
+  kBlind,      // do not return the old value; a put does not even read it
   kDelta,      // what to add; 1 if absent
   kMin,        // the bounds of a counter's new value
   kMax,
@@ -150,7 +150,7 @@ struct ActionRow {
   bool takes_value = false;
   OptionMask options = 0;
   OptionMask needs_one_of = 0;      // exactly one of these options
-  bool needs_disk_space = false;    // rejected while the disk is nearly full
+  bool needs_disk_space = false;    // rejected while the disk is full
   bool returns_new_value = false;   // instead of the old one
   bool needs_existing_key = false;  // does nothing to a missing one
   bool keeps_version = false;       // stores the value again, unchanged
@@ -178,7 +178,7 @@ constexpr ActionRow Describe(Action action) {
               .variant_name = "compare_and_swap"};
     case Action::kDelete:
       return {.name = "delete",
-              .options = MaskOf(kIfVersion),
+              .options = MaskOf(kIfVersion, kBlind),
               .conditional_level = 1,
               .variant_name = "compare_and_delete"};
     case Action::kAppend:

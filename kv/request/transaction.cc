@@ -60,6 +60,9 @@ absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
           "an operation in a transaction does not take a version; compare it "
           "in the `if` list");
     }
+    if (step.IsBlind() && step.action == Action::kDelete) {
+      return invalid("a delete in a transaction does not take blind");
+    }
     if (const absl::Status status = ValidateStep(step, limits); !status.ok()) {
       return invalid(status.message());
     }

@@ -2,23 +2,16 @@
 
 #include <fcntl.h>
 #include <sys/mman.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 namespace kv739::kv {
 
 RecordRef RecordRef::Spill(const std::string& directory, RecordRef record) {
-  // The table file of the largest batch takes 128 MiB. The rest is for the WAL
-  // and for other writes meanwhile.
-  constexpr uint64_t kMinFreeBytes = 192 << 20;
   const int file =
       open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
   if (file < 0) return record;
-  struct statvfs disk = {};
   const size_t size = record->block_size();
   const bool written =
-      fstatvfs(file, &disk) == 0 &&
-      disk.f_bavail * disk.f_frsize >= kMinFreeBytes &&
       write(file, record.get(), size) == static_cast<ssize_t>(size);
   void* const memory = written ? mmap(nullptr, size, PROT_READ | PROT_WRITE,
                                       MAP_PRIVATE, file, 0)

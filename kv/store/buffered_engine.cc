@@ -54,6 +54,14 @@ constexpr uint64_t kJudgedReads = 1024;
 // With one miss in so many reads, misses are most of what reading costs.
 constexpr uint64_t kReadsOfAMiss = 4;
 
+RecordRef SpillIfThereIsRoom(const BufferOptions& options, RecordRef record) {
+  options.space->Measure();
+  return options.space->Writable(SpaceLedger::Line::kFull) <
+                 static_cast<int64_t>(record->cost())
+             ? record
+             : RecordRef::Spill(options.spill_directory, std::move(record));
+}
+
 class BufferBatch : public Batch {
  public:
   explicit BufferBatch(const BufferOptions* options) : options_(*options) {}
@@ -89,7 +97,7 @@ class BufferBatch : public Batch {
     if (bytes_ > options_.spill_bytes &&
         head.size() + tail.size() >= kLargeValueBytes) [[unlikely]] {
       RecordRef& record = changes_.back().record;
-      record = RecordRef::Spill(options_.spill_directory, std::move(record));
+      record = SpillIfThereIsRoom(options_, std::move(record));
     }
   }
 
@@ -189,13 +197,21 @@ class BufferedEngine : public Engine {
   absl::Status Apply(Batch* batch) override {
     absl::Status error = below_->background_error();
     if (!error.ok()) return error;
-    if (table_.dirty_cost() >= run_factor_ * options_.max_dirty_bytes) {
+    if (batch->needed_room > 0 && !options_.space->Fits(batch->needed_room)) {
+      return absl::ResourceExhaustedError(
+          "not enough disk space; free some, or delete keys");
+    }
+    // While a flush waits for space, no write is admitted. Reads still need
+    // those that were.
+    const uint64_t slack = options_.space->has_waiters() ? 2 : 1;
+    if (table_.dirty_cost() >= slack * run_factor_ * options_.max_dirty_bytes) {
       KV739_PROBE(kv_write_buffer_is_full);
       Wake();
       return absl::ResourceExhaustedError(
           "the write buffers are full and must be flushed first");
     }
     table_.Apply(static_cast<BufferBatch*>(batch)->changes());
+    CountDebts();
     if (table_.run_cost() >= run_factor_ * options_.write_out_bytes) {
       table_.Freeze();
       Wake();
@@ -241,8 +257,7 @@ class BufferedEngine : public Engine {
 
   RecordRef Spill(absl::string_view value, size_t held) const override {
     if (held <= options_.spill_bytes) return {};
-    return RecordRef::Spill(options_.spill_directory,
-                            RecordRef::Make(0, "", value, false));
+    return SpillIfThereIsRoom(options_, RecordRef::Make(0, "", value, false));
   }
 
   bool reads_go_to_files() const override { return reads_go_to_files_; }
@@ -260,7 +275,12 @@ class BufferedEngine : public Engine {
       absl::Status status = WriteOut();
       if (!status.ok()) return status;
     }
-    return below_->Flush();
+    const uint64_t flushed = applied_below_;
+    absl::Status status = below_->Flush();
+    options_.space->Measure();
+    if (status.ok()) flushed_below_ = flushed;
+    CountDebts();
+    return status;
   }
 
   absl::StatusOr<bool> GetDurable(absl::string_view key,
@@ -280,6 +300,9 @@ class BufferedEngine : public Engine {
 
   Backlog backlog() const override { return below_->backlog(); }
   uint64_t file_bytes() const override { return below_->file_bytes(); }
+  uint64_t LargestFileBytes() const override {
+    return below_->LargestFileBytes();
+  }
   uint64_t written_bytes() const override { return table_.total_cost(); }
   absl::StatusOr<Garbage> EstimateGarbage(const View& live) const override {
     return below_->EstimateGarbage(live);
@@ -302,6 +325,13 @@ class BufferedEngine : public Engine {
   }
 
  private:
+  void CountDebts() {
+    if (KV739_PLANTED(D7_ledger_ignores_the_write_buffer)) return;
+    const uint64_t flushed = flushed_below_;
+    options_.space->SetUnflushed(table_.dirty_cost() + applied_below_ -
+                                 flushed);
+  }
+
   void ReadMany(absl::Span<KeyRead> reads, ValueCache::Disk disk) const {
     std::array<uint64_t, kMaxReadTogether> hashes;
     size_t count = 0;
@@ -377,18 +407,21 @@ class BufferedEngine : public Engine {
         }
         table_.WrittenOut();
       }
+      options_.space->Measure();
+      CountDebts();
     }
     ChooseRunFactor(large);
     return absl::OkStatus();
   }
   // New files are merged with all that the store has, when there are so many of
   // them. Larger ones make that happen less often. Each file also has the
-  // large old values that sessions keep at that moment.
+  // large old values that sessions keep at that moment. A disk that may soon be
+  // full gets small files, which a compaction step can rewrite.
   void ChooseRunFactor(bool large_values) {
     if (options_.max_run_factor == 1) return;
     const uint64_t keys = below_->NewView()->Estimate("", "\xff").keys;
     run_factor_ =
-        std::min(options_.max_run_factor,
+        std::min(options_.space->ample() ? options_.max_run_factor : 1,
                  (large_values ? 2 : 1) + keys / options_.keys_per_run_factor);
   }
   absl::Status WriteOutRun(const Generations& run) {
@@ -402,11 +435,7 @@ class BufferedEngine : public Engine {
           below_->Flush().ok()) {
         direct = below_->ApplySorted(fill);
       }
-      const bool too_large =
-          cost / 2 > std::max(options_.spill_bytes,
-                              run_factor_ * options_.max_dirty_bytes);
-      if (direct.ok() || (too_large && absl::IsResourceExhausted(direct)))
-        return direct;
+      if (direct.ok() || absl::IsResourceExhausted(direct)) return direct;
     }
     const std::unique_ptr<Batch> batch = below_->NewBatch();
     fill(batch.get());
@@ -416,6 +445,7 @@ class BufferedEngine : public Engine {
       status = below_->Flush();
       if (status.ok()) status = below_->Apply(batch.get());
     }
+    if (status.ok()) applied_below_ += cost;
     return status;
   }
 
@@ -424,6 +454,9 @@ class BufferedEngine : public Engine {
   mutable BufferTable table_;  // a view closes a generation
   mutable ValueCache cache_;
   std::atomic<uint64_t> run_factor_{1};
+  // The cost of all batches below, and of those that are surely flushed.
+  std::atomic<uint64_t> applied_below_{0};
+  std::atomic<uint64_t> flushed_below_{0};
   mutable std::atomic<uint64_t> reads_{0};
   mutable std::atomic<bool> reads_go_to_files_{false};
   std::mutex write_out_mutex_;

@@ -1,8 +1,8 @@
-// Whether compactions find room on the disk. One writes its output beside what
-// it merges, as much again at worst, and RocksDB lets it write until the
-// disk is full. Without one nothing is lost: the store goes on with more files.
+// Whether compactions find room on the disk. One borrows the space of its
+// output from the ledger, and is aborted when that is owed to others. Nothing
+// is lost by that: the store goes on with more files.
 //
-// The steps of rocks_compaction.h choose their own reserve, and never run
+// The steps of rocks_compaction.h may use the floor, and never run
 // beside an automatic compaction. Even one that has failed keeps RocksDB from
 // deleting newer files, for the second that it waits afterwards.
 //
@@ -17,9 +17,10 @@
 #include <cstdint>
 #include <functional>
 #include <mutex>
-#include <optional>
 #include <utility>
 #include <vector>
+
+#include "kv/store/space_ledger.h"
 
 namespace kv739::kv {
 
@@ -29,17 +30,9 @@ class CompactionRoom {
   // What was merged may have become less; then it fits where it did not.
   static constexpr Clock::duration kTriedAgainAfter = std::chrono::minutes(5);
 
-  // Compactions leave so much free. If the automatic ones are `small`, they go
-  // on in three quarters of that, because they free what renewals overwrite.
-  CompactionRoom(uint64_t reserve_bytes, bool small)
-      : reserve_(reserve_bytes), small_(small) {}
+  explicit CompactionRoom(SpaceLedger* space) : space_(space) {}
 
-  // What a small compaction leaves of `free`. It takes from the reserve only
-  // what it needs to make progress.
-  uint64_t ReserveOf(uint64_t free) const {
-    return std::min(reserve_,
-                    std::max(free / 4, free - std::min(free, reserve_)));
-  }
+  SpaceLedger* space() const { return space_; }
 
   // `start` queues RocksDB's job for an automatic compaction, which ends with
   // EndJob(). It is called now, or by ReleaseAutomatic().
@@ -52,6 +45,7 @@ class CompactionRoom {
     start();
   }
   void EndJob() {
+    space_->Repay();
     const std::lock_guard lock(mutex_);
     --jobs_;
     ended_.notify_all();
@@ -103,14 +97,15 @@ class CompactionRoom {
     std::unique_lock lock(mutex_);
     ended_.wait_for(lock, kPause, [this] { return stopped(); });
   }
-  // Like Begin() and End(), for a step that leaves `reserve_bytes` free.
-  void BeginStep(uint64_t reserve_bytes) {
+  // Like Begin() and End(), for a step.
+  void BeginStep() {
     compacting_ = this;
-    step_reserve_ = reserve_bytes;
+    stepping_ = true;
   }
   void EndStep() {
     compacting_ = nullptr;
-    step_reserve_.reset();
+    stepping_ = false;
+    space_->Repay();
   }
   // Steps may write no more files.
   void Stop() {
@@ -123,32 +118,46 @@ class CompactionRoom {
   // Between Begin() and End(), in that thread.
   bool compacting() const { return compacting_ == this; }
   // Before each of its files.
-  bool MayBegin(uint64_t free) {
+  bool MayBegin() {
+    space_->Measure();
+    const auto free = static_cast<uint64_t>(std::max<int64_t>(Writable(), 0));
     const std::lock_guard lock(mutex_);
-    if (!tried_ && !step_reserve_) {
+    if (!tried_ && !stepping_) {
       if (free < too_little_ + too_little_ / 8 &&
           Clock::now() - failed_at_ < kTriedAgainAfter) {
         return false;
       }
       tried_ = true;
       began_with_ = free;
-      if (small_) automatic_reserve_ = std::max(ReserveOf(free), reserve_ / 4);
     }
-    return MayWrite(free, 0);
+    return free > 0;
   }
-  bool MayWrite(uint64_t free, uint64_t bytes) const {
-    if (step_reserve_ && stopped_) return false;
-    return free >= step_reserve_.value_or(automatic_reserve_) + bytes;
+  bool MayWrite(uint64_t bytes) {
+    space_->Measure();
+    if ((stepping_ && stopped_) || Writable() < static_cast<int64_t>(bytes)) {
+      return false;
+    }
+    space_->Borrow(bytes);
+    return true;
+  }
+
+  // After the store is closed, so that no job outlives the ledger.
+  void AwaitJobs() {
+    std::unique_lock lock(mutex_);
+    ended_.wait(lock, [this] { return jobs_ == 0; });
   }
 
  private:
+  int64_t Writable() const {
+    using enum SpaceLedger::Line;
+    return space_->Writable(stepping_ ? kLast : kFloor);
+  }
+
   static inline constinit thread_local const CompactionRoom* compacting_ =
       nullptr;
-  static inline constinit thread_local std::optional<uint64_t> step_reserve_;
+  static inline constinit thread_local bool stepping_ = false;
 
-  const uint64_t reserve_;
-  const bool small_;
-  std::atomic<uint64_t> automatic_reserve_{reserve_};
+  SpaceLedger* const space_;
   std::atomic<bool> stopped_{false};
   std::atomic<bool> lacking_{false};
   std::mutex mutex_;  // guards what follows

@@ -13,6 +13,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/store/pinnable_value.h"
+#include "kv/store/space_ledger.h"
 
 namespace rocksdb {
 class Env;
@@ -53,6 +54,10 @@ class Batch {
   virtual void DeleteRange(absl::string_view begin, absl::string_view end) = 0;
   virtual void Clear() = 0;
   virtual uint64_t bytes() const = 0;
+
+  // The write buffer applies it only if this fits the ledger. 0: its space is
+  // held already. Clear() keeps it.
+  uint64_t needed_room = 0;
 };
 
 // About how much a range holds.
@@ -160,9 +165,9 @@ class Engine {
   virtual std::unique_ptr<Batch> NewBatch() = 0;
   // Visible to every read that begins after it returns; durable only after a
   // later Flush(). Never waits for the disk: RESOURCE_EXHAUSTED, with nothing
-  // applied, when the store must first write out what it holds; try again
-  // later. Any other error: background_error(), nothing applied. Any thread;
-  // one writer per group. The batch stays as it is.
+  // applied, when the store must first write out what it holds, or the disk
+  // has no room; try again later. Any other error: background_error(), nothing
+  // applied. Any thread; one writer per group. The batch stays as it is.
   virtual absl::Status Apply(Batch* batch) = 0;
 
   // For many changes at once: what `fill` puts into the batch that it gets,
@@ -205,16 +210,18 @@ class Engine {
   virtual bool reads_go_to_files() const { return false; }
   virtual std::unique_ptr<View> NewView() const = 0;
 
-  // Everything applied before the call is durable on return. May take long.
+  // Everything applied before the call is durable on return. May take long,
+  // and waits for disk space.
   virtual absl::Status Flush() = 0;
   // A large store is best flushed so many times less often than a small one.
   virtual uint64_t run_factor() const { return 1; }
 
-  // Reported only with EngineOptions::low_memory.
+  // With ample memory, it is reported only if files pile up for lack of space.
   virtual Backlog backlog() const { return Backlog::kNone; }
 
   // The size of the store's files. Cheap.
   virtual uint64_t file_bytes() const { return 0; }
+  virtual uint64_t LargestFileBytes() const { return 0; }
   // Grows by about the size of each change. Cheap.
   virtual uint64_t written_bytes() const { return 0; }
   // Compares the files with `live`, a new view of this engine or of a buffer in
@@ -247,11 +254,9 @@ class Engine {
       absl::string_view begin, absl::string_view end,
       const std::string& dir) = 0;
 
-  // OK, or what keeps the store from writing in the background (disk full,
-  // I/O error). Apply answers the same until the store has recovered; nothing
-  // that was applied is lost meanwhile as long as the process lives. ABORTED:
-  // the disk works again, and so will an engine that is opened anew; this one
-  // says the same to all that writes from now on.
+  // OK, or what keeps the store from writing in the background. Apply() then
+  // returns the same. After ABORTED or RESOURCE_EXHAUSTED, an engine that is
+  // opened anew may work again.
   virtual absl::Status background_error() const = 0;
 };
 
@@ -259,12 +264,7 @@ struct EngineOptions {
   uint64_t write_buffer_bytes = 64 << 20;  // one; up to four are held
   uint64_t block_cache_bytes = 256 << 20;  // with indexes and filters
   rocksdb::Env* env = nullptr;             // tests put theirs below the store
-  // What else needs room where the store is opened anew: after a full disk,
-  // background_error() says ABORTED when there is as much.
-  uint64_t room_to_open_bytes = 0;
-  // What compactions leave free on the disk (compaction_room.h), if it is more
-  // than all write buffers.
-  uint64_t compaction_reserve_bytes = 0;
+  SpaceLedger* space = SpaceLedger::Unlimited();  // outlives the engine
   // For little memory. A cursor or compaction holds a block of each new file,
   // which may be a large value. So there are fewer of those and more levels.
   bool low_memory = false;
@@ -298,6 +298,7 @@ struct BufferOptions {
   // Beyond this size, a batch keeps its large values in temporary files.
   uint64_t spill_bytes = UINT64_MAX;
   std::string spill_directory = {};
+  SpaceLedger* space = SpaceLedger::Unlimited();  // outlives the engine
 };
 
 // Puts a write buffer and cache of values in front of `engine`: a change costs

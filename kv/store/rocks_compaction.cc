@@ -4,7 +4,6 @@
 #include <rocksdb/snapshot.h>
 
 #include <algorithm>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <set>
@@ -170,19 +169,10 @@ class StepwiseCompaction {
   void Refresh() {
     store_ = {};
     db_->GetColumnFamilyMetaData(&store_);
-    uint64_t free = 0;
-    if (!db_->GetEnv()->GetFreeSpace(db_->GetName(), &free).ok()) {
-      free = std::numeric_limits<uint64_t>::max();
-    }
-    // Files that a cursor keeps count as free here, or each step would take
-    // more of the reserve.
-    uint64_t all_files = 0;
-    db_->GetIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize,
-                        &all_files);
-    const uint64_t kept = all_files - std::min(all_files, store_.size);
-    reserve_ = room_->ReserveOf(std::max(free, free + kept));
-    writable_ = free - std::min(free, reserve_);
-    budget_ = std::min({free / 2, writable_ / 3 * 2, kMaxStepBytes});
+    room_->space()->Measure();
+    writable_ = std::max<int64_t>(
+        room_->space()->Writable(SpaceLedger::Line::kLast), 0);
+    budget_ = std::min(writable_ / 2, kMaxStepBytes);
   }
   int last_level() const { return static_cast<int>(store_.levels.size()) - 1; }
   const TableFiles& FilesOf(int level) const {
@@ -339,7 +329,7 @@ class StepwiseCompaction {
     if (step.output_level < last_level()) {
       files_below_step = &FilesOf(LevelBelow(step.output_level));
     }
-    room_->BeginStep(reserve_);
+    room_->BeginStep();
     rocksdb::Status status =
         db_->CompactFiles(options, step.files, step.output_level);
     room_->EndStep();
@@ -353,8 +343,7 @@ class StepwiseCompaction {
   std::set<std::string> old_files_;  // that existed at the start
   // As of the last Refresh().
   rocksdb::ColumnFamilyMetaData store_;
-  uint64_t reserve_ = 0;   // a step leaves this much free
-  uint64_t writable_ = 0;  // and can write the rest,
+  uint64_t writable_ = 0;  // a step can write this much,
   uint64_t budget_ = 0;    // but is planned with a margin
   int steps_without_space_ = 0;
   absl::Status error_;

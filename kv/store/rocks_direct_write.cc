@@ -11,9 +11,8 @@
 namespace kv739::kv {
 namespace {
 
-// RocksDB passes over names that it does not know.
 std::string FileName(rocksdb::DB* db) {
-  return absl::StrCat(db->GetName(), "/written-out.tmp");
+  return absl::StrCat(db->GetName(), "/", kDirectWriteFile);
 }
 
 class FileBatch : public Batch {

@@ -21,6 +21,9 @@ class DB;
 
 namespace kv739::kv {
 
+// RocksDB passes over names that it does not know.
+inline constexpr char kDirectWriteFile[] = "written-out.tmp";
+
 // Writes what `fill` puts into the batch that it gets; see Engine::ApplySorted.
 // Makes its file in the directory of the store. One at a time for a store.
 // After an error the store holds nothing of it, but where RocksDB could not

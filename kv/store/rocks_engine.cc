@@ -4,7 +4,6 @@
 //   a crash leaves is the state after some earlier batch, never a part of one.
 // - kPersistedTier reads then skip the memtables: what they find is durable.
 // - no_slowdown turns every wait for the disk into Status::Incomplete.
-// - A failed flush keeps its memtable and RocksDB tries again by itself.
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
 #include <rocksdb/filter_policy.h>
@@ -118,15 +117,14 @@ class RocksEngine : public Engine {
         db_(std::move(db)) {
     write_options_.disableWAL = true;
     write_options_.no_slowdown = true;
-    errors_->Start(db_.get());
   }
 
   // What cannot be flushed is applied again from the log, so an error here is
   // no loss.
   ~RocksEngine() override {
-    errors_->Stop();
-    Flush().IgnoreError();
+    db_->Flush(rocksdb::FlushOptions()).PermitUncheckedError();
     db_->Close().PermitUncheckedError();
+    room_->AwaitJobs();
   }
 
   std::unique_ptr<Batch> NewBatch() override {
@@ -176,15 +174,19 @@ class RocksEngine : public Engine {
 
   // Apply() can still lack room afterwards, because the flush adds a file.
   absl::Status Flush() override {
-    errors_->WaitForCompactions(
-        [this] { return HasFiles(max_files_for_writes_); });
+    errors_->WaitForCompactions([this] {
+      return HasFiles(max_files_for_writes_) && !room_->lacking();
+    });
     absl::Status status = ToStatus(db_->Flush(rocksdb::FlushOptions()));
     return status.ok() ? errors_->error() : status;
   }
 
   Backlog backlog() const override {
+    if (room_->lacking() &&
+        (low_memory_ || NewFiles() >= kMaxFilesWithoutRoom / 4)) {
+      return Backlog::kNoSpace;
+    }
     if (!low_memory_) return Backlog::kNone;
-    if (room_->lacking()) return Backlog::kNoSpace;
     uint64_t bytes = 0;
     db_->GetIntProperty(
         rocksdb::DB::Properties::kEstimatePendingCompactionBytes, &bytes);
@@ -196,6 +198,14 @@ class RocksEngine : public Engine {
   uint64_t file_bytes() const override {
     uint64_t bytes = 0;
     db_->GetIntProperty(rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
+    return bytes;
+  }
+
+  uint64_t LargestFileBytes() const override {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    db_->GetLiveFilesMetaData(&files);
+    uint64_t bytes = 0;
+    for (const auto& file : files) bytes = std::max(bytes, file.size);
     return bytes;
   }
 
@@ -268,14 +278,17 @@ class RocksEngine : public Engine {
   absl::Status background_error() const override { return errors_->error(); }
 
  private:
+  int NewFiles() const {
+    std::string files;
+    int count = 0;
+    db_->GetProperty(kNewFilesProperty, &files);
+    return absl::SimpleAtoi(files, &count) ? count : 0;
+  }
+
   // So many new files that compactions are behind. Where they find no room on
   // the disk, more are allowed.
   bool HasFiles(int limit) const {
-    std::string files;
-    int count = 0;
-    return db_->GetProperty(kNewFilesProperty, &files) &&
-           absl::SimpleAtoi(files, &count) && count >= limit &&
-           (!room_->lacking() || count >= kMaxFilesWithoutRoom);
+    return NewFiles() >= (room_->lacking() ? kMaxFilesWithoutRoom : limit);
   }
 
   const std::unique_ptr<rocksdb::Env> env_;
@@ -458,11 +471,8 @@ absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(
     const std::string& dir, const EngineOptions& options) {
   absl::Status status = CheckDirectory(dir);
   if (!status.ok()) return status;
-  auto room = std::make_shared<CompactionRoom>(
-      std::max(options.compaction_reserve_bytes,
-               kMaxWriteBuffers * options.write_buffer_bytes),
-      options.low_memory);
-  auto errors = std::make_shared<RocksErrors>(room, options.room_to_open_bytes);
+  auto room = std::make_shared<CompactionRoom>(options.space);
+  auto errors = std::make_shared<RocksErrors>(room);
   std::unique_ptr<rocksdb::Env> env = NewSteppingEnv(
       rocksdb::NewCompositeEnv(std::make_shared<RocksFileSystem>(
           (options.env != nullptr ? options.env : rocksdb::Env::Default())

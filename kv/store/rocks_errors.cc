@@ -1,34 +1,10 @@
 #include "kv/store/rocks_errors.h"
 
-#include <rocksdb/db.h>
-
-#include <chrono>
 #include <utility>
 
 #include "kv/store/rocks_support.h"
 
 namespace kv739::kv {
-namespace {
-
-constexpr auto kTryInterval = std::chrono::milliseconds(500);
-// Beside what the memtables hold: filters, indexes and a manifest.
-constexpr uint64_t kSmallFilesBytes = 1 << 20;
-
-}  // namespace
-
-void RocksErrors::Start(rocksdb::DB* db) {
-  db_ = db;
-  thread_ = std::thread([this] { Run(); });
-}
-
-void RocksErrors::Stop() {
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-  if (thread_.joinable()) thread_.join();
-}
 
 absl::Status RocksErrors::error() const {
   if (!failed_.load(std::memory_order_acquire)) return absl::OkStatus();
@@ -36,11 +12,10 @@ absl::Status RocksErrors::error() const {
   return error_;
 }
 
-void RocksErrors::Set(absl::Status status, bool full) {
+void RocksErrors::Set(absl::Status status) {
   {
     const std::lock_guard lock(mutex_);
     error_ = std::move(status);
-    full_ = full;
     failed_.store(!error_.ok(), std::memory_order_release);
   }
   wake_.notify_all();
@@ -53,22 +28,20 @@ void RocksErrors::OnBackgroundError(rocksdb::BackgroundErrorReason reason,
     *status = rocksdb::Status::OK();  // no error for RocksDB either
     return;
   }
-  Set(ToStatus(*status), status->IsNoSpace());
+  Set(ToStatus(*status));
 }
 
 void RocksErrors::OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason,
                                        rocksdb::Status, bool* auto_recovery) {
-  *auto_recovery = false;  // Run() does it
+  *auto_recovery = false;
 }
 
 void RocksErrors::OnErrorRecoveryEnd(
     const rocksdb::BackgroundErrorRecoveryInfo& info) {
-  if (!info.new_bg_error.ok()) {
-    Set(ToStatus(info.new_bg_error), info.new_bg_error.IsNoSpace());
-    return;
-  }
-  Set(absl::AbortedError("the disk has recovered; the store must be reopened"),
-      false);
+  Set(info.new_bg_error.ok()
+          ? absl::AbortedError(
+                "the disk has recovered; the store must be reopened")
+          : ToStatus(info.new_bg_error));
 }
 
 void RocksErrors::OnCompactionBegin(rocksdb::DB*,
@@ -103,36 +76,9 @@ void RocksErrors::WaitForCompactions(absl::FunctionRef<bool()> behind) {
     const uint64_t seen = compactions();
     if (!behind()) return;
     std::unique_lock lock(mutex_);
-    wake_.wait(lock, [&] {
-      return compactions_ != seen || !error_.ok() || stopping_;
-    });
-    if (!error_.ok() || stopping_) return;
+    wake_.wait(lock, [&] { return compactions_ != seen || !error_.ok(); });
+    if (!error_.ok()) return;
   }
-}
-
-void RocksErrors::Run() {
-  std::unique_lock lock(mutex_);
-  while (true) {
-    wake_.wait(lock, [this] { return stopping_ || full_; });
-    if (wake_.wait_for(lock, kTryInterval, [this] { return stopping_; }))
-      return;
-    lock.unlock();
-    TryToResume();
-    lock.lock();
-  }
-}
-
-void RocksErrors::TryToResume() {
-  uint64_t held = 0;
-  uint64_t free = 0;
-  db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &held);
-  // Where a quota is used up, or nobody knows, trying is all that tells.
-  if (db_->GetEnv()->GetFreeSpace(db_->GetName(), &free).ok() &&
-      free < held + kSmallFilesBytes + room_to_open_) {
-    return;
-  }
-  // OnErrorRecoveryEnd() hears of a success.
-  db_->Resume().PermitUncheckedError();
 }
 
 }  // namespace kv739::kv

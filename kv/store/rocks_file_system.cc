@@ -2,14 +2,15 @@
 
 #include <cerrno>
 #include <cstring>
-#include <limits>
 #include <optional>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "kv/store/page_cache_file.h"
+#include "kv/store/rocks_direct_write.h"
 #include "kv/store/rocks_multi_get.h"
 #include "kv/store/rocks_read_watch.h"
+#include "kv/store/rocks_support.h"
 
 namespace kv739::kv {
 namespace {
@@ -91,32 +92,24 @@ class RocksFileSystem::WritableFile
     : public rocksdb::FSWritableFileOwnerWrapper {
  public:
   WritableFile(std::unique_ptr<rocksdb::FSWritableFile> below,
-               RocksFileSystem* files, bool manifest, bool compacted)
+               RocksFileSystem* files, bool manifest, Purpose purpose)
       : FSWritableFileOwnerWrapper(std::move(below)),
         files_(files),
         manifest_(manifest),
-        watch_room_(compacted) {}
+        purpose_(purpose) {}
 
-  // Comes before all that is written. The file system then keeps so much for
-  // this file.
-  void SetPreallocationBlockSize(size_t size) override {
-    if (watch_room_ &&
-        !files_->room_->MayWrite(files_->FreeBytes(), 2 * uint64_t{size})) {
-      return;
-    }
-    watch_room_ = false;
-    target()->SetPreallocationBlockSize(size);
-  }
+  // RocksDB would take space that the ledger has not granted.
+  void SetPreallocationBlockSize(size_t /*size*/) override {}
+
   IOStatus Append(const Slice& data, const IOOptions& options,
                   IODebugContext* debug) override {
-    if (!HasRoom(data)) return NoRoom();
-    return Seen(target()->Append(data, options, debug));
+    const IOStatus status = Extend(data.size(), options, debug);
+    return Seen(status.ok() ? target()->Append(data, options, debug) : status);
   }
   IOStatus Append(const Slice& data, const IOOptions& options,
-                  const DataVerificationInfo& verification,
+                  const DataVerificationInfo& /*ignored by POSIX files*/,
                   IODebugContext* debug) override {
-    if (!HasRoom(data)) return NoRoom();
-    return Seen(target()->Append(data, options, verification, debug));
+    return Append(data, options, debug);
   }
   IOStatus Truncate(uint64_t size, const IOOptions& options,
                     IODebugContext* debug) override {
@@ -140,15 +133,17 @@ class RocksFileSystem::WritableFile
   }
 
  private:
-  bool HasRoom(const Slice& data) const {
-    return !watch_room_ ||
-           files_->room_->MayWrite(files_->FreeBytes(), data.size());
+  IOStatus Extend(uint64_t bytes, const IOOptions& options,
+                  IODebugContext* debug) {
+    const uint64_t offset = std::exchange(size_, size_ + bytes);
+    return files_->Allocate(purpose_, bytes, [&] {
+      // Not all file systems can allocate. The write reports other errors.
+      const IOStatus status =
+          Named(target()->Allocate(offset, bytes, options, debug));
+      return status.IsNoSpace() ? status : IOStatus::OK();
+    });
   }
-  static IOStatus NoRoom() {
-    return IOStatus::NoSpace(
-        "the remaining disk space is reserved and cannot be used for "
-        "compaction");
-  }
+
   IOStatus Seen(IOStatus status) {
     if (manifest_ && !status.ok()) files_->manifest_in_doubt_ = true;
     return Named(std::move(status));
@@ -156,7 +151,8 @@ class RocksFileSystem::WritableFile
 
   RocksFileSystem* const files_;
   const bool manifest_;
-  bool watch_room_;
+  const Purpose purpose_;
+  uint64_t size_ = 0;
 };
 
 class RocksFileSystem::Directory : public rocksdb::FSDirectoryWrapper {
@@ -192,11 +188,27 @@ RocksFileSystem::RocksFileSystem(
     std::shared_ptr<CompactionRoom> room)
     : FileSystemWrapper(below), dir_(std::move(dir)), room_(std::move(room)) {}
 
-uint64_t RocksFileSystem::FreeBytes() {
-  uint64_t free = 0;
-  return target()->GetFreeSpace(dir_, IOOptions(), &free, nullptr).ok()
-             ? free
-             : std::numeric_limits<uint64_t>::max();  // it does not say
+IOStatus RocksFileSystem::Allocate(Purpose purpose, uint64_t bytes,
+                                   absl::FunctionRef<IOStatus()> allocate) {
+  SpaceLedger* const space = room_->space();
+  if (purpose == Purpose::kCompaction && !room_->MayWrite(bytes)) {
+    return IOStatus::NoSpace("not enough disk space for a compaction");
+  }
+  if (purpose < Purpose::kFlush) return allocate();
+  IOStatus status;
+  space->WaitUntil([&] {
+    if (purpose == Purpose::kMetadata) {
+      space->Allocate(bytes, [&] { return ToStatus(status = allocate()); })
+          .IgnoreError();
+    } else if (space->Measure() < static_cast<int64_t>(bytes)) {
+      // A file system that copies on write may allocate what it does not have.
+      status = IOStatus::NoSpace("not enough disk space for a flush");
+    } else {
+      status = allocate();
+    }
+    return !status.IsNoSpace();
+  });
+  return status;
 }
 
 IOStatus RocksFileSystem::NewRandomAccessFile(
@@ -215,16 +227,21 @@ IOStatus RocksFileSystem::NewWritableFile(
     const std::string& path, const FileOptions& options,
     std::unique_ptr<rocksdb::FSWritableFile>* file, IODebugContext* debug) {
   // The thread that compacts writes the manifest, too.
-  const bool compacted =
-      room_ != nullptr && room_->compacting() && IsTable(path);
-  if (compacted && !room_->MayBegin(FreeBytes())) {
+  const Purpose purpose = !absl::StartsWith(path, dir_ + "/")
+                              ? Purpose::kIngestion
+                          : !IsTable(path) && BaseName(path) != kDirectWriteFile
+                              ? Purpose::kMetadata
+                          : room_->compacting() ? Purpose::kCompaction
+                                                : Purpose::kFlush;
+  if (purpose == Purpose::kCompaction && !room_->MayBegin()) {
     return IOStatus::NoSpace(path, "not enough disk space for a compaction");
   }
-  IOStatus status =
-      Named(target()->NewWritableFile(path, options, file, debug));
+  IOStatus status = Allocate(purpose, 0, [&] {
+    return Named(target()->NewWritableFile(path, options, file, debug));
+  });
   if (status.ok()) {
     *file = std::make_unique<WritableFile>(std::move(*file), this,
-                                           IsManifest(path), compacted);
+                                           IsManifest(path), purpose);
   }
   return status;
 }
@@ -245,11 +262,10 @@ IOStatus RocksFileSystem::CreateDirIfMissing(const std::string& path,
 
 bool RocksFileSystem::MayWaitAsTrash(const std::string& path) {
   constexpr uint64_t kLargeFileBytes = 8 << 20;
-  constexpr uint64_t kRoomyBytes = uint64_t{4} << 30;
   uint64_t size = 0;
   return !manifest_in_doubt_ &&
          target()->GetFileSize(path, IOOptions(), &size, nullptr).ok() &&
-         size >= kLargeFileBytes && FreeBytes() >= kRoomyBytes;
+         size >= kLargeFileBytes && room_->space()->ample();
 }
 
 IOStatus RocksFileSystem::RenameFile(const std::string& from,

@@ -6,8 +6,9 @@
 //   ingestion, whose record may be there, and at times the manifest that
 //   CURRENT names. Here both stay until a whole new manifest is in place;
 //   RocksDB looks then, and when it opens the store, for what is of no use.
-// - A compaction leaves room for what is still to be written out, and where it
-//   found too little it is not tried again before there is more.
+// - Space is allocated before it is written. Without any, a compaction or an
+//   ingestion fails, and all else waits, so that RocksDB sees only a slow disk.
+//   Files other than tables may take the ballast.
 // - Reads are seen by ReadWatch, and a file that could not be read when it was
 //   looked at is not ingested: a link is how RocksDB takes it over.
 // - RocksDB renames a file to delete it at a pace. Where that is refused, it
@@ -30,7 +31,7 @@ namespace kv739::kv {
 
 class RocksFileSystem : public rocksdb::FileSystemWrapper {
  public:
-  // For the store in `dir`. `room` may be null.
+  // For the store in `dir`.
   RocksFileSystem(const std::shared_ptr<rocksdb::FileSystem>& below,
                   std::string dir, std::shared_ptr<CompactionRoom> room);
 
@@ -66,7 +67,10 @@ class RocksFileSystem : public rocksdb::FileSystemWrapper {
   class WritableFile;
   class Directory;
 
-  uint64_t FreeBytes();
+  enum class Purpose : uint8_t { kCompaction, kIngestion, kFlush, kMetadata };
+
+  rocksdb::IOStatus Allocate(Purpose purpose, uint64_t bytes,
+                             absl::FunctionRef<rocksdb::IOStatus()> allocate);
   bool MayWaitAsTrash(const std::string& path);
 
   const std::string dir_;

@@ -183,7 +183,7 @@ nlohmann::ordered_json OperationResultJson(const kv::Step& step,
   if (step.IsRead() || step.row().returns_new_value) {
     json["value"] = ValueJson(result.value);
   }
-  if (step.IsWrite() && !step.IsBlind()) json["existed"] = result.found;
+  if (step.IsWrite() && !step.IsSet()) json["existed"] = result.found;
   const std::string digits = absl::StrCat(result.version);
   if (form == VersionAs::kNumber) {
     json["version"] = result.version;

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "absl/algorithm/container.h"
+#include "kv/most_bytes.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -52,6 +53,7 @@ std::shared_ptr<Prepared> DecodePrepared(raft::Index index,
   prepared->index = index;
   prepared->first_version = first_version;
   prepared->bytes = record.size();
+  prepared->finish_bytes = MostBytesToFinish(prepared->part);
   return prepared;
 }
 

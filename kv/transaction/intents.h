@@ -34,6 +34,7 @@ struct Prepared : Prepare {
   raft::Index index;          // of its entry
   Version first_version = 0;  // of the writes of either branch
   uint64_t bytes = 0;         // of its record
+  uint64_t finish_bytes = 0;  // the most disk space that its Finish takes
 };
 std::string EncodePrepared(const Prepared& prepared);
 // Null if the record is malformed.

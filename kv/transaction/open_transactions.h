@@ -21,7 +21,6 @@ namespace kv739::kv {
 
 // Of one group, for those that it coordinates and for those that it prepares.
 inline constexpr size_t kMaxOpenTransactions = 8192;
-inline constexpr uint64_t kMaxOpenTransactionBytes = 64 << 20;
 
 struct Decision {
   TransactionId id;
@@ -43,6 +42,7 @@ class OpenTransactions {
   const Intents& intents() const { return intents_; }
   const PreparedByIndex& prepared() const { return prepared_; }
   uint64_t prepared_bytes() const { return prepared_bytes_; }
+  uint64_t finish_bytes() const { return finish_bytes_; }
   // By the index of their Decide entries.
   const std::map<raft::Index, Decision>& decisions() const {
     return decisions_;
@@ -76,6 +76,7 @@ class OpenTransactions {
   const raft::GroupId group_;
   PreparedByIndex prepared_;
   uint64_t prepared_bytes_ = 0;
+  uint64_t finish_bytes_ = 0;
   Intents intents_;
   std::map<raft::Index, Decision> decisions_;
   std::map<TransactionId, raft::Index> decided_at_;

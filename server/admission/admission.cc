@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "kv/request/frames.h"
+#include "kv/request/request_keys.h"
 #include "server/admission/closed_keys.h"
 #include "server/admission/namespace_ttl.h"
 
@@ -31,10 +32,7 @@ Rejection RejectInGroup(const Operation& operation, kv::Code code,
 // retries unless a server is known to be too old. The requests of the first
 // releases have no other code for it.
 Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
-  // Servers of the first release would not know the command.
-  if (admission.map.feature_level < 1) {
-    operation.options.Clear(kv::Option::kBlind);
-  }
+  operation.DropBlindBelow(admission.map.feature_level);
   // A lock queue is not replicated, so only this server must know it.
   if (admission.map.feature_level >= operation.level() ||
       operation.action == kv::Action::kQueue) [[likely]] {
@@ -108,6 +106,10 @@ Rejection Admission::Validate(const Operation& operation) const {
 }
 
 Rejection Admission::ApplyRules(Operation& operation) const {
+  operation.adds_data = operation.IsWrite() && !operation.only_removes() &&
+                        kv::AnyStep(operation, [](const kv::Step& step) {
+                          return step.row().needs_disk_space;
+                        });
   return FirstRejection<FeatureLevelRule, ClosedKeysRule, NamespaceTtlRule>(
       *this, operation);
 }

@@ -37,10 +37,15 @@ struct Operation : kv::Request {
   bool finds_slot_by_hash = false;
   // `group` is that of the session, and the map gives the key to another one.
   bool by_session = false;
-  bool settles = false;  // a Redis batch that this server is not running
+  bool settles = false;    // a Redis batch that this server is not running
+  bool adds_data = false;  // so a full disk rejects it
   // Of transactions and of the entries that replica tasks request.
   bool sets_expiry = false;
   uint32_t weight = 1;  // kv::Command::weight
+  // The disk space that a write holds, and what it needed when it was last
+  // measured; see GroupCredit.
+  int64_t most_bytes = 0;
+  int64_t exact_bytes = 0;
   // Of a read that had to wait: the group's clock at its first attempt.
   std::optional<kv::Millis> read_at;
   uint64_t map_epoch = UINT64_MAX;  // of the map by which it was checked

@@ -4,6 +4,8 @@
 #include <bit>
 #include <cstdint>
 #include <cstdlib>
+#include <utility>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -45,6 +47,72 @@ void FitSegmentsToHost(Configuration* configuration) {
       absl::StrCat("the ", servers, " servers on this host");
 }
 
+struct MemoryRow {
+  const char* setting;  // null: it has none
+  uint64_t* bytes;
+  uint64_t least;  // to which it shrinks under a memory limit
+  // How often it counts under steady load, and how often besides when clients
+  // overload the server. Neither: it is a part of another row.
+  uint64_t steady;
+  uint64_t overload;
+};
+
+// Every limit on memory. Those of a group or a peer count once.
+std::vector<MemoryRow> MemoryTable(Settings* s) {
+  constexpr uint64_t kMiB = 1 << 20;
+  MemoryLimits& m = s->memory;
+  // Room for several of the largest values, and for one message to a follower.
+  const uint64_t queue = std::max(4 * kMiB, s->max_append_bytes);
+  return {
+      {"raft.max_inflight_bytes", &s->max_inflight_bytes, queue, 0, 0},
+      // Large values, and writes that wait for disk space, get as much again.
+      {"raft.max_uncommitted_bytes", &s->max_uncommitted_bytes, queue, 1, 2},
+      {"limits.max_peer_queue_bytes", &s->max_peer_queue_bytes, 2 * queue, 1,
+       0},
+      {"raft.entry_cache_bytes", &s->entry_cache_bytes, 2 * kMiB, 1, 0},
+      {"storage.wal_cache_bytes", &s->wal_cache_bytes, 2 * kMiB, 1, 0},
+      // Four of RocksDB, and three in front of it.
+      {"storage.write_buffer_bytes", &s->write_buffer_bytes, 4 * kMiB, 7, 0},
+      {"storage.block_cache_bytes", &s->block_cache_bytes, 16 * kMiB, 1, 0},
+      {"watch.cache_bytes", &s->watch_cache_bytes, UINT64_MAX, 0, 1},
+      {"redis.script_memory_bytes", &s->redis_script_memory_bytes, 8 * kMiB, 0,
+       4},
+      {nullptr, &m.transactions, 8 * kMiB, 0, 2},
+      // These two have room for the largest message.
+      {nullptr, &m.unfinished_requests, 32 * kMiB, 0, 1},
+      {nullptr, &m.grpc, 64 * kMiB, 0, 1},
+      {nullptr, &m.results, 16 * kMiB, 0, 1},
+      {nullptr, &m.results_of_connection, 16 * kMiB, 0, 0},
+      {nullptr, &m.forwarded, 16 * kMiB, 0, 1},
+      {nullptr, &m.forwarded_to_group, 8 * kMiB, 0, 0},
+      {nullptr, &m.fetched_events, 16 * kMiB, 0, 1},
+      {nullptr, &m.sent_events, 8 * kMiB, 0, 1},
+      {nullptr, &m.http_requests, 8 * kMiB, 0, 1},
+      {nullptr, &m.http_responses, 16 * kMiB, 0, 1},
+      {nullptr, &m.redis_connection, 8 * kMiB, 0, 0},
+      {nullptr, &m.redis_requests, 16 * kMiB, 0, 1},
+      {nullptr, &m.redis_replies, 16 * kMiB, 0, 1},
+      // These two are shares of the memory.
+      {nullptr, &m.redis_reads, UINT64_MAX, 0, 2},
+      {nullptr, &m.redis_large_command, UINT64_MAX, 0, 1},
+  };
+}
+
+// In MiB: under steady load, and under overload.
+std::pair<uint64_t, uint64_t> SumLimits(Settings settings,
+                                        const MemoryBudget& memory) {
+  constexpr uint64_t kProcessBytes = 80 << 20;  // code, stacks and connections
+  settings.write_buffer_bytes = EffectiveWriteBufferBytes(settings);
+  uint64_t steady =
+      kProcessBytes + memory.bytes / 100 * settings.value_cache_percent;
+  uint64_t overload = 0;
+  for (const MemoryRow& row : MemoryTable(&settings)) {
+    steady += row.steady * *row.bytes;
+    overload += row.overload * *row.bytes;
+  }
+  return {steady >> 20, (steady + overload) >> 20};
+}
+
 }  // namespace
 
 MemoryBudget MemoryOfServer(const Configuration& configuration) {
@@ -68,44 +136,42 @@ void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
   Settings& s = configuration->settings;
   const auto fit = [&](const char* name, uint64_t* bytes, uint64_t least) {
     const uint64_t scaled = memory.Scale(*bytes, least);
+    if (name == nullptr) *bytes = scaled;
     if (scaled == *bytes || configuration->places.contains(name)) return;
     *bytes = scaled;
     configuration->places[name] =
         absl::StrCat("the memory limit of ", memory.bytes >> 20, " MiB");
   };
-  // Room for several of the largest values, and for one message to a follower.
-  const uint64_t queue = std::max<uint64_t>(4 << 20, s.max_append_bytes);
-  fit("raft.max_inflight_bytes", &s.max_inflight_bytes, queue);
-  fit("raft.max_uncommitted_bytes", &s.max_uncommitted_bytes, queue);
-  fit("limits.max_peer_queue_bytes", &s.max_peer_queue_bytes,
-      std::max(2 * queue, s.max_inflight_bytes));
-  fit("raft.entry_cache_bytes", &s.entry_cache_bytes, 2 << 20);
+  for (const MemoryRow& row : MemoryTable(&s)) {
+    const bool holds_window = row.bytes == &s.max_peer_queue_bytes;
+    fit(row.setting, row.bytes,
+        std::max(row.least, holds_window ? s.max_inflight_bytes : 0));
+  }
+  s.memory.redis_reads = std::max<uint64_t>(memory.bytes / 16, 16 << 20);
+  s.memory.redis_large_command =
+      std::clamp<uint64_t>(memory.bytes / 8, 32 << 20, 64 << 20);
   if (!configuration->places.contains(kSegmentSetting)) {
     // A start reads one segment at a time.
     fit(kSegmentSetting, &s.wal_segment_bytes, 16 << 20);
     FitSegmentsToHost(configuration);
   }
-  fit("storage.wal_cache_bytes", &s.wal_cache_bytes, 2 << 20);
-  fit("storage.write_buffer_bytes", &s.write_buffer_bytes, 4 << 20);
-  fit("storage.block_cache_bytes", &s.block_cache_bytes, 16 << 20);
-  fit("redis.script_memory_bytes", &s.redis_script_memory_bytes, 8 << 20);
+}
+
+std::string DescribeMemory(const Settings& settings,
+                           const MemoryBudget& memory) {
+  const auto [steady, overload] = SumLimits(settings, memory);
+  return absl::StrCat("memory: ", memory.bytes >> 20,
+                      " MiB; the limits add up to ", steady,
+                      " MiB under steady load, and to ", overload,
+                      " MiB if every front end is overloaded at once");
 }
 
 std::string MemoryWarning(const Settings& settings,
                           const MemoryBudget& memory) {
-  // Code, stacks, connections and requests in flight.
-  constexpr uint64_t kProcessBytes = 80 << 20;
-  // Four of RocksDB, and three in front of it.
-  constexpr uint64_t kWriteBuffers = 7;
-  const uint64_t needed =
-      kProcessBytes + settings.block_cache_bytes +
-      kWriteBuffers * EffectiveWriteBufferBytes(settings) +
-      settings.wal_cache_bytes + settings.entry_cache_bytes +
-      settings.max_uncommitted_bytes + settings.max_peer_queue_bytes +
-      memory.bytes / 100 * settings.value_cache_percent;
-  if (needed <= memory.bytes) return "";
+  const uint64_t needed = SumLimits(settings, memory).first;
+  if (needed <= memory.bytes >> 20) return "";
   return absl::StrCat(
-      "with these settings the server can use about ", needed >> 20,
+      "with these settings the server can use about ", needed,
       " MiB of memory, but ",
       memory.limited ? "its memory limit is " : "the host has ",
       memory.bytes >> 20,

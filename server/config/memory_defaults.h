@@ -19,7 +19,11 @@ MemoryBudget MemoryOfServer(const Configuration& configuration);
 // source. Without `configuration->self`, may block on name resolution.
 void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration);
 
-// A line for the log if full caches and queues would exceed `memory`, or "".
+// A line for the log with the sums of all limits.
+std::string DescribeMemory(const Settings& settings,
+                           const MemoryBudget& memory);
+
+// A line for the log if steady load alone could exceed `memory`, or "".
 std::string MemoryWarning(const Settings& settings, const MemoryBudget& memory);
 
 }  // namespace kv739::server

@@ -12,6 +12,26 @@
 
 namespace kv739::server {
 
+// The limits that have no setting. memory_defaults.cc fits them to the memory.
+struct MemoryLimits {
+  uint64_t transactions = 64 << 20;  // of one group and role
+  uint64_t unfinished_requests = 256 << 20;
+  uint64_t results = 128 << 20;
+  uint64_t results_of_connection = 64 << 20;
+  uint64_t grpc = 512 << 20;
+  uint64_t forwarded = 256 << 20;
+  uint64_t forwarded_to_group = 64 << 20;
+  uint64_t fetched_events = 256 << 20;
+  uint64_t sent_events = 128 << 20;
+  uint64_t http_requests = 64 << 20;
+  uint64_t http_responses = 64 << 20;
+  uint64_t redis_connection = 64 << 20;
+  uint64_t redis_requests = 256 << 20;
+  uint64_t redis_replies = 256 << 20;
+  uint64_t redis_reads = 128 << 20;
+  uint64_t redis_large_command = 64 << 20;
+};
+
 struct Settings {
   // raft:
   uint32_t tick_ms = 20;
@@ -111,6 +131,8 @@ struct Settings {
   std::string log_level = "info";      // trace debug info warn error
   std::string log_format = "text";     // text | json
   uint32_t log_slow_request_ms = 250;  // 0: no request is slow
+
+  MemoryLimits memory;
 
   // `name` is what errors call the file: "name:line:column: ...". Unknown
   // names are refused with the nearest known one; values outside of their

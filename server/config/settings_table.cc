@@ -178,7 +178,8 @@ std::vector<Setting> MakeTable() {
      "compactions, because this version of RocksDB can hang with more."},
     {"storage", "disk_reserve_bytes", Number(&S::disk_reserve_bytes, Unit::kBytes, 0, kTiB),
      "With less free disk space than this, the server rejects writes other than\n"
-     "deletes and transfers leadership to other servers. 0: no reserve."},
+     "deletes and transfers leadership to other servers. 0: no reserve; the disk\n"
+     "then never counts as full, and a start may have to wait for space."},
 
     {"server", "bind", HostSetting{&S::bind},
      "Local address to listen on when clients reach this server at a different\n"

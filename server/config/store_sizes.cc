@@ -26,18 +26,13 @@ kv::EngineOptions EngineOptionsOf(const Settings& settings) {
   const uint64_t buffer_bytes = EffectiveWriteBufferBytes(settings);
   if (buffer_bytes < settings.write_buffer_bytes) {
     LogWarn(EventType::kStorage, "using write buffers of ", buffer_bytes >> 20,
-            " MiB, less than storage.write_buffer_bytes, so that they can be "
-            "flushed to a full disk; to use the full size, set "
+            " MiB, less than storage.write_buffer_bytes, so that a full disk "
+            "can compact their files; to use the full size, set "
             "storage.disk_reserve_bytes to four times that size");
   }
   kv::EngineOptions engine_options;
   engine_options.write_buffer_bytes = buffer_bytes;
   engine_options.block_cache_bytes = settings.block_cache_bytes;
-  // The log begins a segment and fills the next one.
-  engine_options.room_to_open_bytes = 2 * settings.wal_segment_bytes;
-  // However small the buffers are, the largest transaction needs its space.
-  engine_options.compaction_reserve_bytes = std::min<uint64_t>(
-      settings.disk_reserve_bytes, 4 * kv::kMaxTransactionDataBytes);
   return engine_options;
 }
 

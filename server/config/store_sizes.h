@@ -9,9 +9,8 @@
 
 namespace kv739::server {
 
-// When the disk becomes full, the buffered writes must fit into the reserve.
-// Otherwise the store stops, and can no longer apply the deletes that free
-// disk space.
+// A flush makes a file of that size, which a compaction must be able to rewrite
+// within the reserve.
 uint64_t EffectiveWriteBufferBytes(const Settings& settings);
 
 // Up to a quarter less. Members of a group get the same writes: with the same

@@ -17,7 +17,6 @@
 #include "server/host/node_reports.h"
 #include "server/host/recovery_agent.h"
 #include "server/host/routing.h"
-#include "server/host/space_gate.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_spreader.h"
@@ -33,8 +32,9 @@
 namespace kv739::server {
 namespace {
 
-// How often the disk is checked while data is being moved to it.
-constexpr uint64_t kReceivingTicks = 5;
+// How often the disk is checked unless it is ample, or while data is being
+// moved to it.
+constexpr uint64_t kCloseWatchTicks = 5;
 constexpr uint64_t kZoneReportTicks = 10;
 
 NodePulse::Options PulseOptions(const HostOptions& options,
@@ -90,7 +90,7 @@ class Host::Impl final : public Host {
             options.planner.tick_ms, options.full_mesh_servers,
             options.all_starting),
         reports_(options.self, parts_, &directory_),
-        flusher_(parts.engine, parts.background, gate_),
+        flusher_(parts.engine, OrBackground(parts.flush_background), gate_),
         store_(parts.engine, parts.clock,
                [this, gate = gate_](raft::GroupId group,
                                     const absl::Status& status) {
@@ -176,7 +176,9 @@ class Host::Impl final : public Host {
   void Tick() override {
     spreader_.Tick();
     directory_.Tick();
-    if (conditions_.Tick()) TellPeers(NodeMessage::Kind::kDiskLow);
+    if (conditions_.Tick() && parts_.disk != nullptr && parts_.disk->full()) {
+      TellPeers(NodeMessage::Kind::kDiskLow);
+    }
     WatchDisk();
     ReportZone();
     WatchLeaders();
@@ -237,9 +239,8 @@ class Host::Impl final : public Host {
   void WatchDisk();
   void ReportPressure();
   void TellPeers(NodeMessage::Kind condition);
-  Background* disk_background() const {
-    return parts_.disk_background != nullptr ? parts_.disk_background
-                                             : parts_.background;
+  Background* OrBackground(Background* own) const {
+    return own != nullptr ? own : parts_.background;
   }
   // Repeated until the cluster map has it.
   void ReportZone();
@@ -358,9 +359,6 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
     case NodeMessage::Kind::kBacklog:
       conditions_.NoteBacklog(from);
       return;
-    case NodeMessage::Kind::kDiskCritical:
-      conditions_.NoteCritical(from);
-      return;
     case NodeMessage::Kind::kUnreachable:
     case NodeMessage::Kind::kObstacle:
       health_->OnMessage(from, message.kind);
@@ -397,8 +395,9 @@ void Host::Impl::WatchDisk() {
   if (parts_.disk == nullptr) return;
   const uint64_t ticks = disk_ticks_.fetch_add(1);
   const bool regular = ticks % NodeConditions::kRepeatTicks == 0;
-  const bool receiving = ticks % kReceivingTicks == 0 && receiving_;
-  if (!regular && !receiving && !peer_connected_) return;
+  const bool close =
+      ticks % kCloseWatchTicks == 0 && (receiving_ || !parts_.disk->ample());
+  if (!regular && !close && !peer_connected_) return;
   if (regular && parts_.look_after && !looking_after_.exchange(true)) {
     parts_.background->Run([this] {
       parts_.look_after();
@@ -406,23 +405,15 @@ void Host::Impl::WatchDisk() {
     });
   }
   if (disk_asked_.exchange(true)) return;
-  disk_background()->Run([this, ticks, regular] {
-    const bool changed = parts_.disk->Check();
-    const bool low = parts_.disk->low();
-    const std::string what = low ? parts_.disk->Describe() : std::string();
-    if (changed) {
-      if (low) {
-        LogWarn(EventType::kStorage, what);
-      } else {
-        LogInfo(EventType::kStorage,
-                "the disk is no longer full: ", parts_.disk->free_bytes() >> 20,
-                " MiB are free");
-      }
+  OrBackground(parts_.disk_background)->Run([this, ticks, regular] {
+    if (parts_.disk->Check()) {
+      Log(parts_.disk->full() ? LogLevel::kWarn : LogLevel::kInfo,
+          EventType::kStorage,
+          parts_.disk->full()
+              ? parts_.disk->Describe()
+              : absl::StrCat("the disk is no longer full: ",
+                             parts_.disk->free_bytes() >> 20, " MiB are free"));
     }
-    if (regular)
-      RenewAllowance(options_.self, *parts_.disk, *parts_.maps->Get(),
-                     directory_.rooms(), &conditions_);
-    conditions_.SetDiskLow(what);  // with the current free space
     if (regular) ReportPressure();
     if (peer_connected_.exchange(false)) reports_.RepeatDiskReport();
     reports_.TellRoom(ticks);
@@ -436,14 +427,18 @@ void Host::Impl::ReportPressure() {
   if (backlog) conditions_.NoteBacklog(options_.self);
   if (parts_.maps->Get()->feature_level < kv::kBudgetLevel) return;
   if (backlog) TellPeers(NodeMessage::Kind::kBacklog);
-  if (parts_.disk->critical()) TellPeers(NodeMessage::Kind::kDiskCritical);
+  if (parts_.maps->Get()->feature_level < kv::kLedgerLevel &&
+      parts_.disk->Credit() <= 0) {
+    TellPeers(NodeMessage::Kind::kDiskCritical);
+  }
 }
 
 void Host::Impl::TellLoad() {
   if (!reports_.LoadMatters()) return;
   CollectStats([this](HostStats stats) {
-    disk_background()->Run(
-        [this, stats = std::move(stats)] { reports_.TellLoad(stats); });
+    OrBackground(parts_.disk_background)->Run([this, stats = std::move(stats)] {
+      reports_.TellLoad(stats);
+    });
   });
 }
 

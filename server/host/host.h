@@ -33,7 +33,6 @@
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
 #include "server/membership/map_holder.h"
-#include "server/os/disk_monitor.h"
 #include "server/peer/transport.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_task.h"
@@ -64,8 +63,10 @@ struct HostParts {
   // Checks and reports the disk, which must not wait for flushes. Null:
   // `background` does.
   Background* disk_background = nullptr;
-  DiskMonitor* disk = nullptr;  // may be null: there is always room
-  SlowLog* slow_log = nullptr;  // may be null
+  // Flushes the store, which may wait for space. Null: `background` does.
+  Background* flush_background = nullptr;
+  kv::SpaceLedger* disk = nullptr;  // may be null: there is always room
+  SlowLog* slow_log = nullptr;      // may be null
   // Called by the background every second or so; may be null.
   std::function<void()> look_after;
   // Time that this process has used of processors; none: slots do not move for

@@ -57,6 +57,7 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.max_key_bytes = settings.max_key_bytes;
   options.max_value_bytes = settings.max_value_bytes;
   options.portable_keys = settings.portable_keys;
+  options.transaction_bytes = settings.memory.transactions;
   auto ticks = [&](uint64_t seconds) {
     return seconds * 1000 / settings.tick_ms;
   };

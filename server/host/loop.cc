@@ -66,6 +66,8 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
   context_.snapshots = &snapshots_;
   context_.directory = directory;
   context_.recovery = recovery;
+  context_.conditions = conditions;
+  if (parts_.disk != nullptr) context_.space = parts_.disk;
   context_.send = std::move(send);
   snapshots_.options = &options_.snapshot;
   snapshots_.post = [this, gate = snapshots_.gate](raft::GroupId group,
@@ -187,7 +189,7 @@ void Loop::Run(bool on_log_thread) {
     turn.log_busy = LogBusy();
     turn.may_wait = timer_ != nullptr;
     turn.reads_go_to_files = parts_.engine->reads_go_to_files();
-    turn.disk_low = conditions_->disk_low();
+    turn.disk_low = context_.space->full();
     turn.clients_busy = client_load_.busy();
     for (InboxEvent& event : events) Handle(std::move(event), turn);
     FinishTurn(turn);
@@ -314,7 +316,7 @@ void Loop::HandleTick(Turn& turn) {
   }
   if (ticks_ % options_.raft.ticks_per_second == 0 && !stopping_) GiveWay(turn);
   // At once, and again while somebody could not take over.
-  const bool low = conditions_->disk_low();
+  const bool low = turn.disk_low;
   const bool now_low = low && !was_low_;
   was_low_ = low;
   if (now_low || (low && ticks_ % NodeConditions::kRepeatTicks == 0)) {
@@ -404,7 +406,6 @@ void Loop::HandOverForSpace(Turn& turn) {
 
 void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
   const RecoveryGuard::Rules recovery = context_.recovery->Get();
-  space_.BeginBatch();
   for (Operation& operation : operations) {
     if (turn.RefuseIfLate(operation)) continue;
     Replica* replica = Find(operation.group);
@@ -428,15 +429,6 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
                   "recover apply` has finished");
       continue;
     }
-    // Others say who leads.
-    if (operation.IsWrite() && replica->IsLeader()) {
-      if (std::string why =
-              space_.WhyRejected(operation, replica->machine(), turn.now_nanos);
-          !why.empty()) {
-        turn.Reject(operation, kv::Code::kOverloaded, std::move(why));
-        continue;
-      }
-    }
     // Others send it on to the leader.
     if (replica->IsLeader() && operation.action != kv::Action::kOpenSession &&
         !operation.to_group && !operation.IsForGroup() && load_.Due()) {
@@ -445,7 +437,6 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
     replica->Request(std::move(operation), turn);
     replica->Touch(turn);
   }
-  space_.EndBatch();
 }
 
 void Loop::HandlePeer(PeerEvent event, Turn& turn) {
@@ -460,14 +451,6 @@ void Loop::HandlePeer(PeerEvent event, Turn& turn) {
                            message.message))) {
       ++stats_.peer_messages_dropped;
       continue;
-    }
-    if (const auto* append =
-            std::get_if<raft::AppendEntries>(&message.message)) {
-      int64_t bytes = 0;
-      for (const raft::Entry& entry : append->entries) {
-        if (entry.data != nullptr) bytes += std::ssize(*entry.data);
-      }
-      conditions_->CountWrites(bytes);
     }
     replica->Step(event.from, std::move(message.message));
     replica->Touch(turn);

@@ -22,7 +22,6 @@
 #include "server/host/reader_jobs.h"
 #include "server/host/scan_queue.h"
 #include "server/host/size_meter.h"
-#include "server/host/space_gate.h"
 #include "server/membership/leader_balance.h"
 #include "server/membership/node_conditions.h"
 #include "server/membership/node_pulse.h"
@@ -261,8 +260,7 @@ class Loop {
   uint64_t ticks_ = 0;
   uint64_t next_tick_nanos_ = 0;
   int skipped_ticks_ = 0;  // in a row
-  SpaceGate space_{conditions_, parts_.disk};
-  bool was_low_ = false;  // short of disk space, at the last tick
+  bool was_low_ = false;   // short of disk space, at the last tick
   // Who may get places, and in which map.
   MapHolder::Map candidates_of_;
   std::vector<kv::Candidate> candidates_;

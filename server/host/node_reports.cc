@@ -78,9 +78,12 @@ void NodeReports::TellRoom(uint64_t now) {
               RawBytesOf(report) < kLittleDataBytes && HasOtherServers(*map))) {
     MeasureGroups(*map, now, &report);
   }
-  const uint64_t free = parts_.disk->free_bytes();
   report.reserve_bytes = parts_.disk->reserve_bytes();
-  report.free_bytes = free - std::min(free, report.reserve_bytes);
+  report.free_bytes =
+      std::max<int64_t>(parts_.disk->Above(kv::SpaceLedger::Line::kFull), 0);
+  if (map->feature_level >= kv::kLedgerLevel) {
+    report.credit_bytes = parts_.disk->Credit();
+  }
   report.epoch = map->feature_level >= kv::kPlanLevel ? map->epoch : 0;
   newest_ = report;
   newest_.slots.clear();
@@ -94,7 +97,10 @@ void NodeReports::TellRoom(uint64_t now) {
                     IsShort(SpaceOf(report)) != IsShort(SpaceOf(told_)) ||
                     DifferByAPart(report.free_bytes, told_.free_bytes, 16) ||
                     DifferByAPart(RawBytesOf(report), RawBytesOf(told_), 16);
-  if (!due && !news && now - *told_at_ < kReportTicks) return;
+  // Leaders count against a disk that is not ample, until its next report.
+  const uint64_t pause =
+      parts_.disk->ample() ? kReportTicks : kReportTicks / 10;
+  if (!due && !news && now - *told_at_ < pause) return;
   const std::string all = EncodeRoomReport(report);
   const std::string brief = EncodeRoomReport(newest_);
   for (raft::NodeId node : audience) {

@@ -1,7 +1,8 @@
 // What this node tells those who may lead group 0, every ten seconds: its free
 // disk space and the sizes of its groups, and how much the groups that it leads
-// have to do. Disk space is also reported when it has changed much, and to the
-// other servers that decide by it (server/membership/room_reports.h).
+// have to do. Disk space is also reported when it has changed much, every
+// second unless it is ample, and to the other servers that decide by it
+// (server/membership/room_reports.h).
 //
 // Threads: one caller at a time; it reads the store.
 #ifndef KV739_SERVER_NODE_REPORTS_H_

@@ -112,6 +112,7 @@ absl::Status StorageOpener::BeginAnew() {
 absl::Status StorageOpener::OpenEngine() {
   kv::EngineOptions options = EngineOptionsOf(parts_.settings);
   options.low_memory = parts_.memory_bytes < kLowMemoryBytes;
+  options.space = parts_.space;
   auto engine = kv::OpenRocksEngine(directory_->db_path(), options);
   if (!engine.ok()) {
     return WithExit(MarkStoreDamage(engine.status()), kExitDirectory);
@@ -119,6 +120,7 @@ absl::Status StorageOpener::OpenEngine() {
   kv::BufferOptions buffer =
       BufferOptionsOf(parts_.settings, parts_.memory_bytes);
   buffer.spill_directory = directory_->db_path();
+  buffer.space = parts_.space;
   engine_ = kv::NewBufferedEngine(*std::move(engine), buffer);
   return absl::OkStatus();
 }
@@ -129,6 +131,7 @@ absl::Status StorageOpener::OpenLog() {
   wal_options.spare_segments = parts_.settings.wal_spare_segments;
   wal_options.cache_bytes = parts_.settings.wal_cache_bytes;
   wal_options.direct = parts_.settings.wal_direct_io;
+  wal_options.space = parts_.space->log();
   auto wal =
       wal::Wal::Open(parts_.file_system, directory_->wal_path(), wal_options);
   if (!wal.ok()) return WithExit(wal.status(), kExitDirectory);

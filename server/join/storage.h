@@ -26,6 +26,7 @@ struct StorageParts {
   raft::NodeId self;
   // No other server has the data: a corrupt store is an error and stays.
   bool only_copy = false;
+  kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
 };
 
 struct ServerStorage {

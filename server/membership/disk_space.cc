@@ -246,12 +246,6 @@ int64_t ReplicaCapacity(const ServerSpace& server) {
   return server.free - MarginOf(server) / 2;
 }
 
-int64_t RepairCapacity(int64_t disk_free, int64_t reserve, int64_t old_bytes) {
-  const int64_t beside = std::max(disk_free - reserve / 4, disk_free / 2);
-  return std::min(beside,
-                  old_bytes + std::max<int64_t>(0, disk_free - reserve));
-}
-
 bool IsShort(const ServerSpace& server) {
   return 2 * server.free < HeadroomOf(server);
 }

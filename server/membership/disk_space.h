@@ -1,7 +1,7 @@
 // Whether data fits on a server: the one rule for slot moves, drains, new
 // replicas and snapshots.
 //
-// A server rejects writes when no space is free above its reserve. It keeps a
+// A server rejects new data when it has no room above its reserve. It keeps a
 // *headroom* above that: a quarter of its data, for compaction, and a *margin*
 // for clients of one reserve (half a reserve on a very small disk).
 //
@@ -50,10 +50,6 @@ struct ServerSpace {
 int64_t SlotCapacity(const ServerSpace& server, bool cautious = false);
 // Bytes of new replicas that it can receive; may be negative.
 int64_t ReplicaCapacity(const ServerSpace& server);
-// The largest snapshot that can replace a replica of `old_bytes`. It is built
-// beside the old copy, so it may borrow most of the reserve, as far as deleting
-// the old copy pays that back. `disk_free` includes the reserve.
-int64_t RepairCapacity(int64_t disk_free, int64_t reserve, int64_t old_bytes);
 bool IsShort(const ServerSpace& server);
 // Bytes that a short server is to give away; not positive once it has.
 int64_t ExcessBytes(const ServerSpace& server);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kv/base/coding.h"
+#include "kv/store/space_ledger.h"
 
 namespace kv739::server {
 namespace {
@@ -13,6 +14,8 @@ namespace {
 constexpr uint8_t kRoomFormat = 1;
 // Adds the epoch, the reserve and the compression; has slots in bytes.
 constexpr uint8_t kRoomFormatWithEpoch = 2;
+// Adds the credit.
+constexpr uint8_t kRoomFormatWithCredit = 3;
 // Of slots, in the first format.
 constexpr uint64_t kSlotUnit = 4096;
 
@@ -51,8 +54,12 @@ ClusterSpace::Server ServerFrom(const RoomReport& report, uint64_t shortages) {
 std::string EncodeRoomReport(const RoomReport& report) {
   std::string out;
   const bool with_epoch = report.epoch != 0;
-  out.push_back(
-      static_cast<char>(with_epoch ? kRoomFormatWithEpoch : kRoomFormat));
+  out.push_back(static_cast<char>(report.credit_bytes ? kRoomFormatWithCredit
+                                  : with_epoch        ? kRoomFormatWithEpoch
+                                                      : kRoomFormat));
+  if (report.credit_bytes) {
+    kv::AppendFixed64(&out, static_cast<uint64_t>(*report.credit_bytes));
+  }
   if (with_epoch) {
     kv::AppendVarint(&out, report.epoch);
     kv::AppendVarint(&out, report.reserve_bytes);
@@ -79,9 +86,13 @@ absl::StatusOr<RoomReport> DecodeRoomReport(absl::string_view bytes) {
   RoomReport report;
   uint8_t format = 0;
   uint64_t count = 0;
-  bool good = in.Byte(&format) &&
-              (format == kRoomFormat || format == kRoomFormatWithEpoch);
-  if (good && format == kRoomFormatWithEpoch) {
+  bool good = in.Byte(&format) && format >= kRoomFormat &&
+              format <= kRoomFormatWithCredit;
+  if (uint64_t credit = 0; good && format == kRoomFormatWithCredit) {
+    good = in.Fixed64(&credit);
+    report.credit_bytes = static_cast<int64_t>(credit);
+  }
+  if (good && format >= kRoomFormatWithEpoch) {
     good = in.Varint(&report.epoch) && report.epoch != 0 &&
            in.Varint(&report.reserve_bytes) &&
            in.Varint(&report.stored_permille) && report.stored_permille <= 1000;
@@ -117,6 +128,7 @@ ServerSpace SpaceOf(const RoomReport& report) {
 void RoomReports::Said(raft::NodeId node, RoomReport report) {
   const std::lock_guard lock(mutex_);
   Known& known = known_[node];
+  ++known.reports;
   if (report.epoch == 0) report.epoch = epoch_;
   if (IsShort(SpaceOf(report))) ++known.shortages;
   if (report.slots.empty() &&
@@ -265,6 +277,22 @@ uint64_t RoomReports::OnDisk(raft::GroupId group, uint64_t raw_bytes) const {
     bytes = StoredBytes(known.report, raw_bytes);
   }
   return static_cast<uint64_t>(bytes);
+}
+
+std::optional<RoomReports::Credit> RoomReports::CreditOf(
+    raft::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  const auto known = known_.find(node);
+  if (known == known_.end()) return std::nullopt;
+  const RoomReport& report = known->second.report;
+  const int64_t free = BoundedBytes(report.free_bytes);
+  const int64_t reserve = BoundedBytes(report.reserve_bytes);
+  if (kv::SpaceLedger::IsAmple(free, reserve)) return std::nullopt;
+  // An older server does not tell how much of its reserve is left.
+  const int64_t credit = report.credit_bytes.value_or(free + reserve / 4);
+  return Credit{std::clamp(credit, -BoundedBytes(UINT64_MAX), free + reserve),
+                free, std::max<int64_t>(std::ssize(report.groups), 1),
+                known->second.reports};
 }
 
 ClusterSpace::Server RoomReports::ServerOf(raft::NodeId node) const {

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -30,7 +31,7 @@ struct RoomReport {
   // A server with less data reports no slots: they count as equally large.
   static constexpr uint64_t kLeastBytesForSlots = 1 << 20;
 
-  uint64_t free_bytes = 0;  // above what the node keeps in reserve
+  uint64_t free_bytes = 0;  // the node's room above its full line
   // Those that the node has: keys and values before compression, about.
   std::vector<std::pair<raft::GroupId, uint64_t>> groups;
   // Of those with several groups to go to, now and then: slots of the node's
@@ -40,6 +41,8 @@ struct RoomReport {
   uint64_t epoch = 0;  // of the node's map; 0: the older format
   uint64_t reserve_bytes = 0;
   uint64_t stored_permille = 1000;  // of its data, after compression
+  // From kv::kLedgerLevel on: kv::SpaceLedger::Credit().
+  std::optional<int64_t> credit_bytes = {};
 
   bool operator==(const RoomReport&) const = default;
 };
@@ -50,6 +53,13 @@ ServerSpace SpaceOf(const RoomReport& report);
 
 class RoomReports {
  public:
+  struct Credit {
+    int64_t above_floor = 0;
+    int64_t above_full = 0;
+    int64_t groups = 1;   // that share it
+    uint64_t report = 0;  // differs for each one
+  };
+
   // This server watches its disk, so the others are expected to report theirs.
   void ExpectReports() { expected_ = true; }
   bool expected() const { return expected_; }
@@ -70,6 +80,11 @@ class RoomReports {
   uint64_t GroupBytes(raft::GroupId group) const;
   // What `raw_bytes` of the group's data take on disk, after compression.
   uint64_t OnDisk(raft::GroupId group, uint64_t raw_bytes) const;
+  // None if it is ample or unknown.
+  std::optional<Credit> CreditOf(raft::NodeId node) const;
+  bool IsAtFloor(raft::NodeId node) const {
+    return CreditOf(node).value_or(Credit{1}).above_floor <= 0;
+  }
   // All zero if unknown.
   ClusterSpace::Server ServerOf(raft::NodeId node) const;
   // Bytes of each slot before compression; empty while no member of some group
@@ -81,6 +96,7 @@ class RoomReports {
     RoomReport report;  // the newest, with the slots of the newest that had any
     uint64_t slots_epoch = 0;
     uint64_t shortages = 0;
+    uint64_t reports = 0;
   };
   struct Arrival {
     uint64_t epoch = 0;  // in which the slot got its owner; 0: before our start

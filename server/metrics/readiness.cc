@@ -30,8 +30,11 @@ std::string WhyNotServing(const ReplicaStats& replica, bool isolated) {
     return std::string(kNoLeaderReason);
   }
   if (replica.receiving) return "receiving a snapshot";
-  if (replica.catching_up && KnowsLeader(replica))
-    return "catching up with the leader";
+  if (replica.catching_up && KnowsLeader(replica)) {
+    return core.peers.empty()
+               ? "catching up with the leader"
+               : "the new leader waits for a majority to catch up";
+  }
   const uint64_t behind = core.commit.value() - core.applied.value();
   if (behind > kMaxUnapplied) return absl::StrCat(behind, " entries to apply");
   return "";

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "kv/base/types.h"
 #include "raft/planted.h"
 
 namespace kv739::server {
@@ -85,12 +86,18 @@ bool ReclaimPolicy::OnEstimate(const kv::Garbage& garbage) {
     return true;
   }
   expected_bytes_ = 0;
+  // What a full disk accepts makes garbage, which the sample of a large store
+  // misses. It must go before a write of the largest value has to wait.
+  const auto written =
+      static_cast<int64_t>(state_.written_bytes - written_when_compacted_);
   return state_.disk_full &&
-         (garbage.deleted_ranges || garbage.deletions >= kDeletionsOnFullDisk);
+         (garbage.deleted_ranges || garbage.deletions >= kDeletionsOnFullDisk ||
+          written + 2 * int64_t{kv::kMaxValueBytes} >= state_.credit_bytes);
 }
 
 void ReclaimPolicy::OnCompacted(bool complete) {
   compacted_at_ = state_.now;
+  written_when_compacted_ = estimated_.written_bytes;
   compaction_took_ = state_.now - estimated_.now;
   const double freed = static_cast<double>(estimated_.file_bytes) -
                        static_cast<double>(state_.file_bytes);

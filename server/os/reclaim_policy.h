@@ -20,6 +20,7 @@ class ReclaimPolicy {
     uint64_t written_bytes = 0;
     uint64_t file_bytes = 0;
     bool disk_full = false;
+    int64_t credit_bytes = INT64_MAX;  // kv::SpaceLedger::Credit()
   };
 
   explicit ReclaimPolicy(const State& state)
@@ -47,6 +48,7 @@ class ReclaimPolicy {
   absl::Time written_at_;
   bool changed_ = true;  // a new estimate may lead to another decision
   double expected_bytes_ = 0;
+  uint64_t written_when_compacted_ = state_.written_bytes;
   // Consecutive compactions that freed much less than expected.
   int failures_ = 0;
   absl::Time compacted_at_ = absl::InfinitePast();

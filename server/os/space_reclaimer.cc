@@ -70,9 +70,14 @@ void SpaceReclaimer::Work() {
 
 ReclaimPolicy::State SpaceReclaimer::ReadState() {
   store_bytes_ = parts_.engine->file_bytes();
-  return {
-      MonotonicTime(), parts_.engine->written_bytes(), store_bytes_,
-      parts_.disk_full() || parts_.engine->backlog() == kv::Backlog::kNoSpace};
+  if (!parts_.space->ample() &&
+      std::exchange(measured_bytes_, store_bytes_) != store_bytes_) {
+    parts_.space->SetLargestTable(parts_.engine->LargestFileBytes());
+  }
+  const bool blocked = parts_.engine->backlog() == kv::Backlog::kNoSpace;
+  return {MonotonicTime(), parts_.engine->written_bytes(), store_bytes_,
+          parts_.space->full() || blocked,
+          blocked ? 0 : parts_.space->Credit()};
 }
 
 void SpaceReclaimer::CompactIfWorthwhile(ReclaimPolicy* policy) {
@@ -90,7 +95,9 @@ absl::StatusOr<CompactedSizes> SpaceReclaimer::CompactStore() {
   CompactedSizes sizes;
   absl::Status status = parts_.engine->Flush();
   sizes.bytes_before = parts_.engine->file_bytes();
-  if (status.ok()) status = parts_.engine->Compact();
+  if (status.ok() || absl::IsResourceExhausted(status)) {
+    status = parts_.engine->Compact();
+  }
   store_bytes_ = sizes.bytes_after = parts_.engine->file_bytes();
   reclaimed_bytes_ +=
       sizes.bytes_before - std::min(sizes.bytes_before, sizes.bytes_after);

@@ -32,7 +32,7 @@ class SpaceReclaimer {
   // All must stay valid until Stop().
   struct Parts {
     kv::Engine* engine = nullptr;
-    std::function<bool()> disk_full;
+    kv::SpaceLedger* space = nullptr;
     std::function<void(bool)> trim_wal;  // see Wal::SetTrimming()
   };
 
@@ -42,6 +42,8 @@ class SpaceReclaimer {
   // Compacts the store, or joins the requested compaction that is running.
   // Never blocks. The caller limits the number of waiting requests.
   void Compact(CompactDone done);
+  // Answers all requests that wait. The compaction goes on.
+  void Respond(const absl::StatusOr<CompactedSizes>& result);
   // Interrupts a running compaction. Requests fail with UNAVAILABLE.
   void Stop();
 
@@ -54,12 +56,12 @@ class SpaceReclaimer {
   ReclaimPolicy::State ReadState();
   void CompactIfWorthwhile(ReclaimPolicy* policy);
   absl::StatusOr<CompactedSizes> CompactStore();
-  void Respond(const absl::StatusOr<CompactedSizes>& result);
 
   const Parts parts_;
   std::atomic<uint64_t> store_bytes_{0};
   std::atomic<uint64_t> reclaimed_bytes_{0};
-  std::mutex mutex_;  // guards requests_ and stopping_
+  uint64_t measured_bytes_ = 0;  // store_bytes_ when its largest file was
+  std::mutex mutex_;             // guards requests_ and stopping_
   std::condition_variable wake_;
   std::vector<CompactDone> requests_;
   bool stopping_ = false;

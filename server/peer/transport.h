@@ -39,7 +39,7 @@ struct NodeMessage {
     kUsage = 12,         // server/replica/namespace/usage_message.h
     kWaiter = 13,        // server/replica/lock/queue_task.cc; level 10
     kBacklog = 14,       // no payload: kv::Engine::backlog(); level 10
-    kDiskCritical = 15,  // no payload: DiskMonitor::critical(); level 10
+    kDiskCritical = 15,  // no payload: it is at its floor; levels 10 to 12
     kRoster = 16,        // server/membership/neighbors.h; level 10
     // No payload; see server/membership/server_health.h.
     kUnreachable = 17,  // the sender cannot connect to the receiver

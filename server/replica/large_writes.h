@@ -102,6 +102,27 @@ class LargeWrites {
   std::deque<uint64_t> numbers_;  // writes_ at each unfinished large write
 };
 
+// Slows the large writes of a loop to 2 MB/s, while the compactions of a voter
+// are behind.
+class BacklogPace {
+ public:
+  static constexpr char kSlowed[] =
+      "large writes are slowed because compaction is behind; retry, or give "
+      "the servers more memory and disk space";
+
+  static bool Concerns(const Operation& write) {
+    return write.adds_data && write.payload().size() >= 64'000;
+  }
+  bool Admits(const Operation& write, uint64_t now_nanos) {
+    if (now_nanos < next_nanos_) return false;
+    next_nanos_ = now_nanos + 500 * write.payload().size();
+    return true;
+  }
+
+ private:
+  uint64_t next_nanos_ = 0;
+};
+
 }  // namespace kv739::server
 
 #endif  // KV739_SERVER_REPLICA_LARGE_WRITES_H_

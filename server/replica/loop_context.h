@@ -8,7 +8,9 @@
 
 #include "kv/base/invariant.h"
 #include "server/membership/directory_client.h"
+#include "server/membership/node_conditions.h"
 #include "server/membership/recovery_guard.h"
+#include "server/replica/large_writes.h"
 #include "server/replica/snapshot/snapshot_context.h"
 
 namespace kv739::server {
@@ -17,6 +19,9 @@ struct LoopContext {
   const SnapshotContext* snapshots = nullptr;
   DirectoryClient* directory = nullptr;
   const RecoveryGuard* recovery = nullptr;
+  const NodeConditions* conditions = nullptr;
+  kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
+  BacklogPace backlog_pace;
   std::function<void(raft::NodeId, NodeMessage)> send;  // also to this server
   std::atomic<int> optional_jobs{0};  // see TaskPort::Priority
 

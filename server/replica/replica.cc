@@ -2,6 +2,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/log/logging.h"
@@ -167,7 +168,12 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
   if (append != nullptr &&
       (behind_ticks_ >= kBehindTicks ||
        (apply_stalled_ &&
-        unapplied_bytes_ > options_.raft.max_uncommitted_bytes))) {
+        unapplied_bytes_ > options_.raft.max_uncommitted_bytes) ||
+       !HoldLogSpace(append->entries))) {
+    return;
+  }
+  // As a leader, it would have to apply what it has no room for.
+  if (apply_stalled_ && std::holds_alternative<raft::TimeoutNow>(message)) {
     return;
   }
   // Who does not know its group yet has no vote in it: it may have been here
@@ -185,6 +191,27 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
     return;
   }
   core_->Step(raft::Envelope{from, options_.self, std::move(message)});
+}
+
+bool Replica::FitsLog(uint64_t bytes) const {
+  const kv::SpaceLedger& space = *context_.loop->space->log();
+  return space.Fits(bytes) ||
+         context_.loop->snapshots->log->unused_bytes() - space.held() >=
+             static_cast<int64_t>(bytes);
+}
+
+// Reads need the entries that name no key, such as a new leader's first one.
+bool Replica::HoldLogSpace(const std::vector<raft::Entry>& entries) {
+  if (entries.empty()) return true;
+  uint64_t bytes = 0;
+  for (const raft::Entry& entry : entries) {
+    bytes += entry.data != nullptr ? entry.data->size() : 0;
+  }
+  const bool fits = FitsLog(bytes) || absl::c_none_of(entries, kv::NamesKeys) ||
+                    KV739_PLANTED(D7_follower_accepts_everything);
+  dropped_bytes_ = fits ? 0 : bytes;
+  if (fits) log_hold_.Set(log_hold_.bytes() + static_cast<int64_t>(bytes));
+  return fits;
 }
 
 // Its log was set aside with a damaged store. What it acknowledged there may be
@@ -342,7 +369,7 @@ absl::Status Replica::Finish(Turn& turn) {
     Request(std::move(open), turn);
   }
   writes_.ReleaseHeld(!core_->IsLeader());
-  writes_.ReleaseLarge(!core_->IsLeader(), turn);
+  writes_.ReleaseFitting(!core_->IsLeader(), turn);
   writes_.Propose(turn);
   reads_.StartRound(turn);
   absl::Status advanced = snapshots_->Advance(turn);
@@ -357,12 +384,13 @@ absl::Status Replica::Finish(Turn& turn) {
     UpdateClock(turn);
     reads_.OnApplied(turn);
     RunTasks();
-    const bool released = writes_.ReleaseLarge(!core_->IsLeader(), turn);
+    const bool released = writes_.ReleaseFitting(!core_->IsLeader(), turn);
     if (std::exchange(context_.tasks_requested, false) || released) {
       writes_.Propose(turn);
       reads_.StartRound(turn);
     }
   } while (core_->HasReady() || context_.own->has_results());
+  log_hold_.Set(0);
   if (!apply_behind_) behind_ticks_ = 0;
   reads_.Release(writes_.expiry().next(), turn);
   CheckTransfer();
@@ -421,7 +449,8 @@ void Replica::TakeReady(Turn& turn) {
     write.cold_to = core_->cold_to();
     if (!write.empty()) turn.writes.push_back(std::move(write));
     turn.durable.push_back(DurableGroup{this, ready.persist.position,
-                                        std::move(ready.send_after_persist)});
+                                        std::move(ready.send_after_persist),
+                                        false, std::move(log_hold_)});
   }
   for (raft::Entry& entry : ready.committed) {
     if (unapplied_.empty()) unapplied_bytes_ = 0;
@@ -509,7 +538,8 @@ ReplicaStats Replica::Stats() const {
   }
   for (const auto& task : tasks_) task->AddStats(&stats);
   stats.resting = Rests();
-  stats.catching_up = had_data_ && !stats.core.has_counted;
+  stats.catching_up = core_->IsLeader() ? !context_.Ready()
+                                        : had_data_ && !stats.core.has_counted;
   return stats;
 }
 

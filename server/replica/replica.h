@@ -151,6 +151,9 @@ class Replica {
   // What a replica that has lost its log does not listen to, or hears
   // otherwise.
   bool HearsWithoutItsLog(raft::NodeId from, const raft::Message& message);
+  // Holds the space that the entries take in the WAL, or returns false.
+  bool HoldLogSpace(const std::vector<raft::Entry>& entries);
+  bool FitsLog(uint64_t bytes) const;
   bool HasNoDuties() const;
   // Of a quiet one: wakes it when a node is silent that it needs.
   void WatchNodes(const NodePulse& nodes);
@@ -207,8 +210,10 @@ class Replica {
   bool apply_stalled_ = false;         // the store takes nothing now
   uint32_t stalled_ticks_ = 0;         // since when, while entries wait
   std::string stalled_by_;
-  bool apply_behind_ = false;  // the last turn has left entries
-  uint32_t behind_ticks_ = 0;  // since it last caught up
+  kv::SpaceLedger::Hold log_hold_{context_.loop->space->log()};  // this turn's
+  uint64_t dropped_bytes_ = 0;  // of the last append, if it did not fit
+  bool apply_behind_ = false;   // the last turn has left entries
+  uint32_t behind_ticks_ = 0;   // since it last caught up
   // An entry needs what cannot be read. Cleared by a rebuilt state.
   bool apply_damaged_ = false;
 

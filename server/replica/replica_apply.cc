@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/replica/replica.h"
@@ -56,8 +57,14 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       turn.cut_short = apply_behind_ = true;
       break;
     }
+    // A leader has held the space of its own entries, and reads need those of
+    // earlier leaders. An entry that names no key needs none.
+    const bool keyless = turn.disk_low && !core_->IsLeader() &&
+                         !kv::NamesKeys(unapplied_.front());
+    machine_->set_needs_room(!core_->IsLeader() && !keyless &&
+                             !KV739_PLANTED(D7_follower_accepts_everything));
     const ApplyBatch batch =
-        NextBatch(unapplied_, std::min(*allowed, kMaxApplied));
+        NextBatch(unapplied_, keyless ? 1 : std::min(*allowed, kMaxApplied));
     const auto end = unapplied_.begin() + static_cast<ptrdiff_t>(batch.count);
     std::vector<raft::Entry> entries(
         std::make_move_iterator(unapplied_.begin()),
@@ -75,13 +82,15 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
     std::move(entries.begin() + applied, entries.end(), unapplied_.begin());
     if (!read.ok()) return OnApplyFailed(read.status(), turn);
     entries.resize(applied);
-    for (const raft::Entry& entry : entries)
-      unapplied_bytes_ -= entry.data->size();
+    uint64_t entry_bytes = 0;
+    for (const raft::Entry& entry : entries) entry_bytes += entry.data->size();
+    unapplied_bytes_ -= entry_bytes;
     read_bytes += *read;
     *allowed -= std::min(*allowed, batch.weight);
     turn.stats->entries_per_apply.Observe(entries.size());
     turn.now_nanos = context_.clock->MonotonicNanos();
     core_->Applied(entries.back().index);
+    writes_.OnApplied(entry_bytes);
     if (batch.task != nullptr) {
       *allowed -=
           std::min(*allowed, entries.back().data->size() / kPageBytesPerEntry);
@@ -110,7 +119,16 @@ void Replica::TellDirectory() {
 
 void Replica::TickStall() {
   if (apply_behind_) ++behind_ticks_;
-  stalled_ticks_ = apply_stalled_ ? stalled_ticks_ + 1 : 0;
+  if (dropped_bytes_ > 0 && (core_->IsLeader() || FitsLog(dropped_bytes_))) {
+    dropped_bytes_ = 0;
+  }
+  if (dropped_bytes_ > 0) {
+    KV739_PROBE(server_follower_has_no_room_for_its_log);
+    stalled_by_ =
+        "not enough disk space for the WAL; free some, or delete keys";
+  }
+  stalled_ticks_ =
+      apply_stalled_ || dropped_bytes_ > 0 ? stalled_ticks_ + 1 : 0;
   if (stalled_ticks_ == 0) {
     snapshots_->OnStalled("");
   } else if (stalled_ticks_ >= kStalledTicks) {

@@ -86,6 +86,9 @@ struct HostOptions {
   uint32_t turn_keys = 512;
   // A batch ends once it has read more than this of values.
   size_t batch_read_bytes = 4 << 20;
+  // Of the transactions that a group coordinates, and of those that it
+  // prepares.
+  uint64_t transaction_bytes = 64 << 20;
   // Of one entry that fills or sweeps the key index; at least 1.
   size_t index_step_keys = kv::kKeysOfIndexEntry;
   kv::Millis expiry_sweep_ms = 600'000;  // the shortest pause between sweeps

@@ -81,7 +81,7 @@ class TaskContext {
   // tick. Code::kRefused means that a key has an intent.
   using Done = OwnRequests::Done;
   void Propose(const kv::Control& control, uint32_t weight, Done done);
-  void Propose(Operation decide, Done done);
+  void Propose(Operation entry, Done done);
   // Succeeds once everything that was committed before the call is applied.
   void ConfirmLeadership(Done done);
   // Only passes `result` to `done`, later.
@@ -92,8 +92,7 @@ class TaskContext {
   kv::Result NotLeader(const Operation& request) const;
   void Enqueue(Operation write);   // to be proposed, without further checks
   void ScanAgain(Operation scan);  // it need not be confirmed again
-  // Why a write may not use more disk space or set an expiry now, or "".
-  std::string WhyNoRoom(bool needs_disk_space, bool sets_expiry) const;
+
   // Ends the turn soon; the task gets Advance() in the next one.
   void Yield(ReplicaTask* task);
 

@@ -4,7 +4,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "server/os/disk_monitor.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
@@ -81,9 +80,9 @@ void TaskContext::Propose(const kv::Control& control, uint32_t weight,
   Propose(std::move(operation), std::move(done));
 }
 
-void TaskContext::Propose(Operation decide, Done done) {
-  shared_.own->Adopt(&decide, std::move(done));
-  Enqueue(std::move(decide));
+void TaskContext::Propose(Operation entry, Done done) {
+  shared_.own->Adopt(&entry, std::move(done));
+  Enqueue(std::move(entry));
 }
 
 void TaskContext::ConfirmLeadership(Done done) {
@@ -126,16 +125,6 @@ void TaskContext::Enqueue(Operation write) {
 void TaskContext::ScanAgain(Operation scan) {
   scan.Enter(Phase::kQueue, turn().now_nanos);
   replica_.reads_.AddConfirmed(std::move(scan));
-}
-
-std::string TaskContext::WhyNoRoom(bool needs_disk_space,
-                                   bool sets_expiry) const {
-  if (needs_disk_space && turn().disk_low) {
-    return absl::StrCat(kDiskIsFull, " on the leader of group ",
-                        group().value(), "; delete keys or add space");
-  }
-  return sets_expiry && writes().expiry().overloaded() ? ExpiryGate::kBacklog
-                                                       : "";
 }
 
 void TaskContext::Yield(ReplicaTask* task) {

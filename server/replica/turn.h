@@ -31,6 +31,7 @@ struct DurableGroup {
   raft::PersistedPosition position;
   std::vector<raft::Envelope> send;
   bool log_removed = false;  // the last of a replica that is gone
+  kv::SpaceLedger::Hold hold = kv::SpaceLedger::Hold();  // a follower's entries
 };
 
 inline constexpr char kStateReplaced[] =

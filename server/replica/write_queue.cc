@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
+#include "kv/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/replica/loop_context.h"
@@ -28,7 +30,7 @@ bool PassesPause(const Operation& write) {
 
 void WriteQueue::Add(Operation&& write, Turn& turn) {
   const size_t limit = replica_.options.max_pending_proposals;
-  if (size() + first_sessions_.size() >= limit) {
+  if (size() + first_sessions_.size() + starved_.size() >= limit) {
     return replica_.Refuse(
         write, kv::Code::kOverloaded,
         absl::StrCat("more than ", limit, " writes are queued in this group"),
@@ -36,6 +38,16 @@ void WriteQueue::Add(Operation&& write, Turn& turn) {
   }
   if (write.action == kv::Action::kOpenSession && HoldsFirstSession()) {
     return first_sessions_.push_back(std::move(write));
+  }
+  if (RefuseIfFull(write, turn)) return;
+  const NodeConditions& conditions = *replica_.loop->conditions;
+  if (conditions.AnyHasBacklog() && BacklogPace::Concerns(write) &&
+      absl::c_any_of(
+          replica_.machine->configuration().voters,
+          [&](raft::NodeId voter) { return conditions.HasBacklog(voter); }) &&
+      !replica_.loop->backlog_pace.Admits(write, turn.now_nanos)) {
+    return replica_.Refuse(write, kv::Code::kOverloaded, BacklogPace::kSlowed,
+                           turn);
   }
   if (expiry_.Rejects(write)) {
     return replica_.Refuse(write, kv::Code::kOverloaded, ExpiryGate::kBacklog,
@@ -67,8 +79,9 @@ void WriteQueue::Readmit(Operation write) {
 
 bool WriteQueue::idle() const {
   return size() == 0 && first_sessions_.empty() && large_.idle() &&
-         absl::c_none_of(gates_,
-                         [](const WriteGate* gate) { return gate->MayHold(); });
+         starved_.empty() && absl::c_none_of(gates_, [](const WriteGate* gate) {
+           return gate->MayHold();
+         });
 }
 
 void WriteQueue::Admit(Operation&& write) {
@@ -94,27 +107,30 @@ void WriteQueue::Admit(Operation&& write) {
 }
 
 void WriteQueue::Enqueue(Operation&& write) {
+  Turn& turn = replica_.loop->turn();
+  write.Enter(Phase::kQueue, turn.now_nanos);
+  if (HoldSpace(write, turn)) Request(std::move(write));
+}
+
+void WriteQueue::Request(Operation&& write) {
   if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
-  write.Enter(Phase::kQueue, replica_.loop->turn().now_nanos);
   ++enqueued_;
   requested_.Add(std::move(write));
 }
 
-bool WriteQueue::ReleaseLarge(bool all, Turn& turn) {
-  if (large_.idle()) return false;
+void WriteQueue::ReleaseLarge(bool all, Turn& turn) {
   if (KV739_PLANTED(V1_leader_proposes_all_large_writes)) all = true;
-  const size_t before = requested_.size();
   const uint64_t window =
       large_.Window(std::min(replica_.options.raft.max_inflight_bytes,
                              replica_.options.raft.max_uncommitted_bytes),
                     turn.now_nanos);
-  large_.ReleaseUpTo(all ? UINT64_MAX : window, requested_.waiting(),
-                     [&](Operation&& write) {
-                       if (turn.RefuseIfLate(write)) return false;
-                       Enqueue(std::move(write));
-                       return true;
-                     });
-  return requested_.size() > before;
+  large_.ReleaseUpTo(
+      all ? UINT64_MAX : window - std::min(window, starved_bytes_),
+      requested_.waiting(), [&](Operation&& write) {
+        if (turn.RefuseIfLate(write)) return false;
+        Enqueue(std::move(write));
+        return true;
+      });
 }
 
 // The state may know of the level before this node's map does.
@@ -218,6 +234,9 @@ void WriteQueue::Propose(Turn& turn) {
   std::vector<Operation> writes =
       paused ? requested_.TakeIf(PassesPause)
              : requested_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
+  int64_t held = 0;
+  for (const Operation& write : writes) held += write.most_bytes;
+  const absl::Cleanup settle = [&] { credit_.Settle(held); };
   if (paused) [[unlikely]] {
     if (!requested_.empty() && !KV739_PLANTED(B4_pause_never_ends)) {
       turn.WakeAt(*pause_ends_nanos_);
@@ -269,8 +288,8 @@ void WriteQueue::Propose(Turn& turn) {
     in_flight_.push_back(InFlight{
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
         operation.deadline_nanos, operation.map_epoch, operation.session != 0,
-        operation.extension != nullptr, paced_bytes, std::move(operation.sink),
-        std::move(operation.key),
+        operation.extension != nullptr, operation.adds_data, paced_bytes,
+        std::move(operation.sink), std::move(operation.key),
         static_cast<uint32_t>(operation.payload().size()), operation.timeline});
     ++at.index;
   }
@@ -284,6 +303,13 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeNow(kv::Command command) {
   if (kv::IsTimed(command.op)) {
     command.now = replica_.Now(replica_.loop->turn().now_nanos);
   }
+  Operation entry;
+  entry.most_bytes = static_cast<int64_t>(kv::MostBytes(command));
+  if (entry.most_bytes > 0 &&
+      credit_.TryHold(command, &entry) != GroupCredit::Verdict::kHeld) {
+    return absl::ResourceExhaustedError("not enough disk space");
+  }
+  const absl::Cleanup settle = [&] { credit_.Settle(entry.most_bytes); };
   std::vector<raft::Payload> commands;
   commands.push_back(raft::MakePayload(kv::EncodeCommand(command)));
   return replica_.core->Propose(std::move(commands));

@@ -1,13 +1,14 @@
 // A leader's writes, from their arrival to their results. On arrival a write
 // passes the gates of first sessions, expiry, the tasks and large values;
-// before it is proposed, those of backup pauses, batching and expiry. A gate
-// passes, holds or rejects it.
+// before it is proposed, those of disk space, backup pauses, batching and
+// expiry. A gate passes, holds or rejects it.
 #ifndef KV739_SERVER_REPLICA_WRITE_QUEUE_H_
 #define KV739_SERVER_REPLICA_WRITE_QUEUE_H_
 
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +17,7 @@
 
 #include "kv/hybrid_clock.h"
 #include "server/replica/expiry_gate.h"
+#include "server/replica/group_credit.h"
 #include "server/replica/large_writes.h"
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
@@ -46,6 +48,7 @@ class WriteQueue {
   explicit WriteQueue(ReplicaContext* replica)
       : replica_(*replica),
         expiry_(replica),
+        credit_(replica),
         gathered_(replica->options.gather_from) {
     ObserveVersions();
   }
@@ -58,8 +61,14 @@ class WriteQueue {
     return std::exchange(first_sessions_, {});
   }
   void ReleaseHeld(bool all);
-  // Enqueues those that fit the window, or `all`. True if there were any.
-  bool ReleaseLarge(bool all, Turn& turn);
+  // Passes on those that now fit the disk and the window of large values, or
+  // `all`. True if there were any.
+  bool ReleaseFitting(bool all, Turn& turn) {
+    const size_t before = requested_.size();
+    if (!large_.idle()) ReleaseLarge(all, turn);
+    if (!starved_.empty()) ReleaseStarved(all, turn);
+    return requested_.size() > before;
+  }
   void Propose(Turn& turn);
 
   void OnElected() {
@@ -76,6 +85,10 @@ class WriteQueue {
   }
   void AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
                      Turn& turn);
+  void OnApplied(uint64_t entry_bytes) {
+    credit_.OnApplied(entry_bytes);
+    credit_returned_ = true;
+  }
   void OnBatchAnswered(const Turn& turn) { gathered_.Answered(turn.now_nanos); }
   // The outcome of the writes in flight up to `index` will not be known.
   void FailUpTo(raft::Index index, Turn& turn);
@@ -95,7 +108,8 @@ class WriteQueue {
   void RemoveGate(WriteGate* gate) { std::erase(gates_, gate); }
   void Readmit(Operation write);    // that a gate has held
   void Enqueue(Operation&& write);  // past all gates of its arrival
-  // Past all gates, and without a result.
+  // Without a result, and past all gates. It fails instead of waiting for
+  // space.
   absl::StatusOr<raft::LogPosition> ProposeNow(kv::Command command);
   ExpiryGate& expiry() { return expiry_; }
 
@@ -118,6 +132,7 @@ class WriteQueue {
     uint64_t map_epoch;  // for a write that meets an intent and is repeated
     bool of_session;
     bool extended;
+    bool adds_data;
     uint32_t paced_bytes;  // LargeWrites::BytesOf()
     std::shared_ptr<ReplySink> sink;
     // For the log of slow requests.
@@ -131,6 +146,15 @@ class WriteQueue {
   // A new cluster opens no session until they do, if that is soon.
   bool HoldsFirstSession() const;
   void Admit(Operation&& write);
+  void ReleaseLarge(bool all, Turn& turn);
+  // ---- write_space.cc ----
+  bool RefuseIfFull(Operation& write, Turn& turn);
+  // False: it has rejected the write, or lets it wait.
+  bool HoldSpace(Operation& write, Turn& turn);
+  void ReleaseStarved(bool all, Turn& turn);
+  void CloseIdleSessions(int64_t deficit);
+
+  void Request(Operation&& write);  // its space is held
   bool MayGather(Turn& turn);
   absl::StatusOr<raft::LogPosition> ProposeWrites(
       const std::vector<Operation>& writes, bool reads_for_all, kv::Millis now);
@@ -150,6 +174,13 @@ class WriteQueue {
   ExpiryGate expiry_;
   std::vector<WriteGate*> gates_;  // normally none
   LargeWrites large_;
+  GroupCredit credit_;
+  std::list<Operation> starved_;  // they wait for disk space, oldest first
+  uint64_t starved_bytes_ = 0;
+  uint64_t starved_ticks_ = 0;  // since one of them got some
+  uint64_t released_at_ = 0;    // in ticks
+  bool draining_ = false;  // one waits for all before it, and none may pass
+  bool credit_returned_ = false;
 
   // Of this turn, and of those before it while they gather.
   OperationQueue requested_;

@@ -132,6 +132,7 @@ Operation WriteQueue::TakeInFlight() {
   operation.action = pending.label.action;
   if (pending.label.variant) operation.options.Set(kv::Option::kIfVersion);
   operation.tag = pending.tag;
+  operation.adds_data = pending.adds_data;
   operation.start_nanos = pending.start_nanos;
   operation.deadline_nanos = pending.deadline_nanos;
   if (!KV739_PLANTED(B7_repeated_write_forgets_its_map)) {
@@ -219,13 +220,14 @@ void WriteQueue::OnPersisted(raft::Index index, const Turn& turn) {
 void WriteQueue::OnDeposed(Turn& turn) {
   FailUpTo(raft::Index(UINT64_MAX), turn);
   gathered_.Reset();
+  credit_.OnDeposed();
   wait_ = Phase::kQueue;
   synced_to_ = committed_to_ = {};
   expiry_.Expect({});
 }
 
 void WriteQueue::RejectWaiting(const std::string& why, Turn& turn) {
-  ReleaseLarge(/*all=*/true, turn);
+  ReleaseFitting(/*all=*/true, turn);
   replica_.RefuseAll(requested_.Take(), why, turn);
   replica_.RefuseAll(std::exchange(first_sessions_, {}), why, turn);
 }

@@ -14,8 +14,8 @@
 #include "client/client.h"
 #include "kv/base/invariant.h"
 #include "kv/base/plural.h"
+#include "kv/store/space_ledger.h"
 #include "server/auth/session_caller.h"
-#include "server/os/disk_monitor.h"
 #include "server/request/local_link.h"
 
 namespace kv739::server {
@@ -170,7 +170,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
   // A retry would hold up the reads and deletes of the same Redis connection.
   bool EndsAtFullDisk() const {
-    return of_redis && absl::StrContains(LastProblem(), kDiskIsFull);
+    return of_redis && absl::StrContains(LastProblem(), kv::kDiskIsFull);
   }
 
   const bool of_watch;
@@ -333,6 +333,9 @@ void EmbeddedClientImpl::LeaveRoom(const Call& call) {
 }
 
 void EmbeddedClientImpl::Forward(ForwardedCall forwarded) {
+  if (forwarded.operation.IsBlind()) {
+    forwarded.operation.DropBlindBelow(maps_->Get()->feature_level);
+  }
   const auto call = std::make_shared<Call>(this, &forwarded);
   client::Client* const client = Admit(call.get());
   if (client == nullptr) return call->Answer();

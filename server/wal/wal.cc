@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
+#include "raft/probe.h"
 #include "server/wal/wal_impl.h"
 
 namespace kv739::wal {
@@ -89,15 +90,18 @@ absl::Status WalImpl::Fail(const absl::Status& cause) {
 }
 
 absl::Status WalImpl::Append(absl::Span<const GroupWrite> writes) {
-  {
+  if (!std::exchange(awaits_space_, false)) {
     std::lock_guard lock(mu_);
     if (!failure_.ok()) return failure_;
     if (absl::Status s = Plan(writes); !s.ok()) return s;
     TakeRewrites();
+    placed_.clear();
+    counted_ = WalStats();
   }
-  placed_.clear();
-  counted_ = WalStats();
+  skipped_ = placed_.size();
+  counted_.entries = counted_.rewritten_bytes = 0;
   absl::Status status = EncodeAll(writes);
+  if (awaits_space_) return status;
   if (status.ok() && !placed_.empty()) status = Flush();
   if (!status.ok() && KV739_PLANTED(D1_failed_sync_tried_again)) {
     status = Flush();
@@ -173,6 +177,10 @@ absl::Status WalImpl::EncodeAll(absl::Span<const GroupWrite> writes) {
 }
 
 absl::Status WalImpl::Put(const Record& record) {
+  if (skipped_ > 0) {
+    --skipped_;
+    return absl::OkStatus();
+  }
   const uint64_t size = RecordBytes(record.payload.size());
   if (active_ == nullptr || buffer_.end() + size > active_->size ||
       LeavesReservedSegment()) {
@@ -209,6 +217,7 @@ absl::Status WalImpl::Flush() {
   buffer_.Written(2 * kMaxWriteBytes);
   write_start_ = last_end_ = buffer_.end();
   used_bytes_.store(last_end_);
+  left_bytes_.store(active_->size - last_end_);
   if (!active_listed_) {
     // Only now is the segment part of the log, and the one before it no more
     // the newest, which may never go.
@@ -238,9 +247,8 @@ absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   auto segment = std::make_shared<Segment>();
   segment->number = last_number_ + 1;
   segment->path = Path(SegmentName(segment->number));
-  segment->size = std::max(options_.segment_bytes,
-                           WriteBuffer::RoundUp(kFirstRecord + record_bytes));
-  absl::StatusOr<std::string> spare = SpareFor(segment.get());
+  absl::StatusOr<std::string> spare = SpareFor(record_bytes, segment.get());
+  awaits_space_ = absl::IsResourceExhausted(spare.status());
   if (!spare.ok()) return spare.status();
   absl::Status s = fs_->Rename(*spare, segment->path);
   if (s.ok() && !KV739_PLANTED(D3_directory_not_synced)) {
@@ -271,9 +279,31 @@ absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   return first_of_log ? Flush() : absl::OkStatus();
 }
 
-// Path of a file of the segment's size that is nobody's.
-absl::StatusOr<std::string> WalImpl::SpareFor(Segment* segment) {
-  const uint64_t size = segment->size;
+uint64_t WalImpl::SmallSegmentBytes() const {
+  return WriteBuffer::RoundUp(options_.segment_bytes / 64) + kBlockBytes;
+}
+
+bool WalImpl::IsSurplus(uint64_t bytes) const {
+  return options_.space->Writable(kv::SpaceLedger::Line::kFull) >=
+         static_cast<int64_t>(bytes);
+}
+
+int64_t WalImpl::UnusedBytes() const {
+  const size_t spares = spares_.size() + (reserved_spare_.empty() ? 0 : 1);
+  return static_cast<int64_t>(left_bytes_ + spares * options_.segment_bytes -
+                              SmallSegmentBytes());
+}
+
+int64_t WalImpl::unused_bytes() const {
+  std::lock_guard lock(mu_);
+  return UnusedBytes();
+}
+
+// Path of a file that is nobody's. Sets the segment's size to the file's.
+absl::StatusOr<std::string> WalImpl::SpareFor(uint64_t record_bytes,
+                                              Segment* segment) {
+  const uint64_t least = WriteBuffer::RoundUp(kFirstRecord + record_bytes);
+  uint64_t& size = segment->size = std::max(least, options_.segment_bytes);
   if (size == options_.segment_bytes) {
     std::lock_guard lock(mu_);
     filling_blocked_ = false;
@@ -286,7 +316,17 @@ absl::StatusOr<std::string> WalImpl::SpareFor(Segment* segment) {
     if (segment->reserved) return std::exchange(reserved_spare_, {});
   }
   const std::string path = NewFillingPath();
-  if (absl::Status s = fs_->CreateFilled(path, size); !s.ok()) return s;
+  const auto create = [&] { return fs_->CreateFilled(path, size); };
+  options_.space->Measure();
+  absl::Status s =
+      IsSurplus(size) ? create() : absl::ResourceExhaustedError("");
+  if (absl::IsResourceExhausted(s)) {
+    KV739_PROBE(server_wal_uses_a_small_segment);
+    size = std::max(least, SmallSegmentBytes());
+    s = options_.space->Allocate(size, create);
+  }
+  options_.space->Measure();
+  if (!s.ok()) return s;
   ++counted_.inline_segments;
   return path;
 }

@@ -24,6 +24,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "kv/store/space_ledger.h"
 #include "raft/core.h"
 #include "raft/types.h"
 #include "server/wal/file_system.h"
@@ -53,6 +54,9 @@ struct WalOptions {
   // Of new segments; segments of any known format are read. An older one is
   // for tests of a start after an upgrade.
   uint32_t format_version = kFormatVersion;
+  // Whole segments are made only above its full line. Below it, the log goes on
+  // in small ones, which may take the ballast. It outlives the log.
+  kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
 };
 
 // One group's share of an append. Applied in the order of the fields.
@@ -123,8 +127,13 @@ class Wal {
   // one sync; more than kMaxWriteBytes or a change of segment take another.
   // Groups may repeat; order is kept. One caller at a time.
   // INVALID_ARGUMENT, and nothing is written, when entries do not fit what is
-  // stored. Any other error is final, see above.
+  // stored. Any other error is final, see above, unless awaits_space().
   virtual absl::Status Append(absl::Span<const GroupWrite> writes) = 0;
+  // The last Append() found no space for a segment. The next one must have the
+  // same writes, and goes on where that one stopped.
+  virtual bool awaits_space() const = 0;
+  // What fits the allocated segments, apart from a rest for votes. Any thread.
+  virtual int64_t unused_bytes() const = 0;
 
   // Durable entries [first, last] of a group, fewer when max_bytes is reached
   // (at least one). OUT_OF_RANGE when `first` is compacted or not there;

@@ -33,6 +33,8 @@ class WalImpl : public Wal {
 
   const RecoveredGroups& recovered() const override { return recovered_; }
   absl::Status Append(absl::Span<const GroupWrite> writes) override;
+  bool awaits_space() const override { return awaits_space_; }
+  int64_t unused_bytes() const override;
   absl::StatusOr<std::vector<raft::Entry>> Read(raft::GroupId group,
                                                 raft::Index first,
                                                 raft::Index last,
@@ -83,7 +85,10 @@ class WalImpl : public Wal {
   absl::Status Flush();
   absl::Status BeginSegment(uint64_t record_bytes);
   bool LeavesReservedSegment();
-  absl::StatusOr<std::string> SpareFor(Segment* segment);
+  absl::StatusOr<std::string> SpareFor(uint64_t record_bytes, Segment* segment);
+  uint64_t SmallSegmentBytes() const;
+  bool IsSurplus(uint64_t bytes) const;
+  /*[mu_]*/ int64_t UnusedBytes() const;
   /*[mu_]*/ void Apply(absl::Span<const GroupWrite> writes);
 
   // Maintain, in steps. Background thread.
@@ -125,16 +130,19 @@ class WalImpl : public Wal {
   std::vector<Rewrite> rewrites_;            // of this Append
   absl::flat_hash_map<raft::GroupId, Planned> planned_;
   WalStats counted_;  // of this Append, to be added under mu_
+  bool awaits_space_ = false;
+  size_t skipped_ = 0;  // records that an earlier attempt has placed
 
   // ---- of the background thread ----
   uint64_t scan_segment_ = 0;  // whose live records are being collected
   uint64_t scan_offset_ = 0;
   std::unique_ptr<Filling> filling_;  // the next spare
   std::string filling_path_;
-  uint64_t missing_bytes_ = 0;  // of it
+  std::atomic<uint64_t> filled_bytes_ = 0;  // of it
 
   // Of the segment in use; the writer sets it.
   std::atomic<uint64_t> used_bytes_ = 0;
+  std::atomic<uint64_t> left_bytes_ = 0;
 
   // ---- under mu_ ----
   mutable std::mutex mu_;

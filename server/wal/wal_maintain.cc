@@ -57,7 +57,7 @@ void WalImpl::SetTrimming(bool trimming) {
 bool WalImpl::LacksSpare() const {
   const size_t reserved = reserves_ && !reserved_spare_.empty() ? 1 : 0;
   return spares_.size() + reserved < options_.spare_segments &&
-         !filling_blocked_;
+         !filling_blocked_ && IsSurplus(options_.segment_bytes - filled_bytes_);
 }
 
 bool WalImpl::HasSpareToRemove() const {
@@ -93,11 +93,18 @@ bool WalImpl::FrontIsToBeEmptied() const {
   if (segments_.size() <= 1) return false;
   const Segment& front = *segments_.front().segment;
   const LogIndex::Usage live = index_.live(front.number);
-  if (live.records == 0) return false;
+  if (live.records == 0 ||
+      static_cast<int64_t>(live.bytes) >
+          UnusedBytes() +
+              options_.space->Writable(kv::SpaceLedger::Line::kLast)) {
+    return false;
+  }
   if (trimming_ && live.bytes <= front.size / 4) return true;
   if (segments_.size() <= 1 + kUnhurriedSegments) return false;
-  const uint64_t used =
-      (segments_.size() - 1 - kUnhurriedSegments) * options_.segment_bytes;
+  uint64_t used = 0;
+  for (size_t n = 0; n < segments_.size() - 1 - kUnhurriedSegments; ++n) {
+    used += segments_[n].segment->size;
+  }
   return live.bytes <= front.size / 4 || used > 2 * index_.live_bytes();
 }
 
@@ -158,19 +165,23 @@ absl::Status WalImpl::FillSpares() {
     std::lock_guard lock(mu_);
     if (!LacksSpare()) {
       if (trimming_) unneeded = std::move(filling_);
+      if (trimming_) filled_bytes_ = 0;
       return absl::OkStatus();
     }
     reserve = reserves_ && reserved_spare_.empty() && filling_ == nullptr;
   }
   absl::Status s = reserve ? ReserveSpare() : FillPiece();
+  options_.space->Measure();
   if (!s.ok()) {
     filling_.reset();
+    filled_bytes_ = 0;
     std::lock_guard lock(mu_);
     filling_blocked_ = true;
     return s;
   }
-  if (reserve || missing_bytes_ > 0) return s;
+  if (reserve || filled_bytes_ < options_.segment_bytes) return s;
   filling_.reset();
+  filled_bytes_ = 0;
   std::string spare;
   {
     std::lock_guard lock(mu_);
@@ -199,14 +210,13 @@ absl::Status WalImpl::FillPiece() {
   }
   const absl::StatusOr<uint64_t> missing = filling_->Next();
   if (!missing.ok()) return missing.status();
-  missing_bytes_ = *missing;
+  filled_bytes_ = options_.segment_bytes - *missing;
   return absl::OkStatus();
 }
 
 // The spare is ready when half of the segment in use is.
 std::chrono::milliseconds WalImpl::maintenance_pause() const {
-  const bool behind =
-      options_.segment_bytes - missing_bytes_ < 2 * used_bytes_.load();
+  const bool behind = filled_bytes_ < 2 * used_bytes_.load();
   return filling_ == nullptr || behind ? std::chrono::milliseconds(0)
                                        : kFillingPause;
 }

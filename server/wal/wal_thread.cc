@@ -24,8 +24,9 @@ uint64_t PayloadBytes(const WalTask& task) {
 class WalThreadImpl : public WalThread {
  public:
   WalThreadImpl(Wal* wal, absl::AnyInvocable<void(absl::Status)> on_failure,
-                AppendObserver observer)
+                AppendObserver observer, kv::SpaceLedger* space)
       : wal_(wal),
+        space_(space),
         on_failure_(std::move(on_failure)),
         observer_(std::move(observer)),
         maintenance_wanted_(wal->wants_maintenance()),
@@ -57,6 +58,7 @@ class WalThreadImpl : public WalThread {
   uint64_t log_bytes(raft::GroupId group) const override {
     return wal_->log_bytes(group);
   }
+  int64_t unused_bytes() const override { return wal_->unused_bytes(); }
   uint64_t queued_bytes() const override {
     return queued_bytes_.load(std::memory_order_relaxed);
   }
@@ -79,6 +81,7 @@ class WalThreadImpl : public WalThread {
   void AskForRewrites();
 
   Wal* const wal_;
+  kv::SpaceLedger* const space_;
   absl::AnyInvocable<void(absl::Status)> on_failure_;
   AppendObserver observer_;  // writer thread
   std::atomic<bool> failed_{false};
@@ -162,9 +165,13 @@ absl::Status WalThreadImpl::AppendAll(std::vector<WalTask>& tasks) {
   }
   observation.bytes = payload_bytes;
   absl::Status status;
+  const auto append = [&] {
+    status = wal_->Append(writes_);
+    return !wal_->awaits_space();
+  };
   if (!writes_.empty()) {
     const auto begin = std::chrono::steady_clock::now();
-    status = wal_->Append(writes_);
+    space_->WaitUntil(append);
     observation.seconds =
         std::chrono::duration<double>(std::chrono::steady_clock::now() - begin)
             .count();
@@ -173,7 +180,7 @@ absl::Status WalThreadImpl::AppendAll(std::vector<WalTask>& tasks) {
       if (wal_->wants_maintenance()) AskForMaintenance();
     }
   } else if (trimming_ && wal_->wants_append()) {
-    status = wal_->Append({});
+    space_->WaitUntil(append);
     if (status.ok() && wal_->wants_maintenance()) AskForMaintenance();
   }
   queued_bytes_.fetch_sub(payload_bytes, std::memory_order_relaxed);
@@ -258,9 +265,9 @@ void WalThreadImpl::Background() {
 
 std::unique_ptr<WalThread> WalThread::Start(
     Wal* wal, absl::AnyInvocable<void(absl::Status)> on_failure,
-    AppendObserver observer) {
+    AppendObserver observer, kv::SpaceLedger* space) {
   return std::make_unique<WalThreadImpl>(wal, std::move(on_failure),
-                                         std::move(observer));
+                                         std::move(observer), space);
 }
 
 }  // namespace kv739::wal

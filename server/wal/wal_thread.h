@@ -41,6 +41,7 @@ class LogWriter {
   virtual bool busy() const = 0;
   // See Wal::log_bytes(). Any thread.
   virtual uint64_t log_bytes(raft::GroupId group) const = 0;
+  virtual int64_t unused_bytes() const { return 0; }  // as of Wal
 };
 
 // One call of Wal::Append that wrote, for metrics.
@@ -57,11 +58,13 @@ using AppendObserver = absl::AnyInvocable<void(const AppendObservation&)>;
 class WalThread : public LogWriter {
  public:
   // `on_failure` is called once, on the thread that met it, after which
-  // nothing more is completed. Failed maintenance counts, a full disk then
-  // does not. `wal` must outlive this.
+  // nothing more is completed. Failed maintenance counts, unless the disk is
+  // full. An append waits for space as long as `space` does. Both must outlive
+  // this.
   static std::unique_ptr<WalThread> Start(
       Wal* wal, absl::AnyInvocable<void(absl::Status)> on_failure,
-      AppendObserver observer = nullptr);
+      AppendObserver observer = nullptr,
+      kv::SpaceLedger* space = kv::SpaceLedger::Unlimited());
   // Completes what was submitted, then joins its threads.
   ~WalThread() override = default;
 

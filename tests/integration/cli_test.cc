@@ -131,14 +131,14 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
 
   EXPECT_EQ(Run({"rebalance", "resume"}).code, kOk);  // waits for the level
   const CommandResult status = Run({"status"});
-  EXPECT_THAT(status.output, HasSubstr("\nfeature level 12\n"));
+  EXPECT_THAT(status.output, HasSubstr("\nfeature level 13\n"));
   EXPECT_EQ(status.code, kOk) << status.output << status.error;
   Json json = RunJson({"status"}, kOk);
   ASSERT_EQ(json["groups"].size(), 1u);
   EXPECT_EQ(json["groups"][0]["members"].size(), 5u);
   EXPECT_EQ(json["servers"].size(), 5u);
-  EXPECT_EQ(json["feature_level"], 12);
-  EXPECT_EQ(json["servers"][0]["feature_level"], 12);
+  EXPECT_EQ(json["feature_level"], 13);
+  EXPECT_EQ(json["servers"][0]["feature_level"], 13);
   const int leader = cluster().WaitForLeader(cluster().only_group());
   ASSERT_GE(leader, 0);
   EXPECT_EQ(Run({"ping"}).code, kOk);

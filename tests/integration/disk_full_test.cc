@@ -1,6 +1,6 @@
 // Servers whose disks fill up: small file systems in memory, of this program
-// alone. With a reserve they refuse in time; without one the writes of the log
-// and of the store fail themselves.
+// alone. With a reserve they refuse in time; without one the log and the store
+// wait for space.
 #include <filesystem>
 #include <memory>
 #include <random>
@@ -88,10 +88,10 @@ class DiskFullTest : public ::testing::Test {
     const auto violation = CheckPuts(operations);
     EXPECT_FALSE(violation.has_value()) << violation->text;
   }
-  // Values of 8 KiB, more than server i keeps in memory; it may end before.
-  void WriteMoreThanItHolds(int i) {
+  // Values of 8 KiB, more than a server keeps in memory.
+  void WriteMoreThanItHolds() {
     const std::string value(8192, 'v');
-    for (int n = 0; cluster_->running(i) && n < 400; ++n) {
+    for (int n = 0; n < 400; ++n) {
       if (!client_->Put("fill" + std::to_string(n % 1000), value).ok()) break;
     }
   }
@@ -242,12 +242,38 @@ TEST_F(DiskFullTest, CompactFreesSpaceOnRequest) {
   EXPECT_EQ(all.code, 0) << all.error;
   EXPECT_THAT(all.output, HasSubstr("bytes_after"));
   for (int i = 0; i < 3; ++i) {
-    EXPECT_LT(ScrapeMetric(cluster_->metrics_port(i), "kv739_store_bytes"),
-              2.0 * kMiB);
+    const auto is_small = [&] {
+      return ScrapeMetric(cluster_->metrics_port(i), "kv739_store_bytes") <
+             2.0 * kMiB;
+    };
+    // A view from before the deletes keeps their values while it is open.
+    EXPECT_TRUE(is_small() || (Compact({}).code == 0 && is_small()));
   }
   const CommandResult unknown = Compact({"127.0.0.1:1"});
   EXPECT_EQ(unknown.code, 2);
   EXPECT_THAT(unknown.error, HasSubstr("no such server"));
+}
+
+TEST_F(DiskFullTest, WithoutAnySpaceDeletesAndCompactionsAreRejected) {
+  ASSERT_NO_FATAL_FAILURE(Start(3, kWithReserve));
+  ASSERT_TRUE(client_->Put("a", std::string(kMiB / 4, 'v')).ok());
+  const auto fill = [this] {
+    for (auto& disk : disks_) EXPECT_TRUE(disk->FillUpTo(0).ok());
+  };
+  EXPECT_TRUE(Eventually([&] {
+    fill();
+    return absl::StrContains(client_->Put("b", "2", 500).error,
+                             "deletes wait too");
+  }));
+  EXPECT_TRUE(Eventually([&] {
+    fill();
+    return absl::StrContains(client_->Delete("a", 2000).error,
+                             "waited in vain for disk space");
+  }));
+  const CommandResult compacted = Compact({});
+  EXPECT_NE(compacted.code, 0);
+  EXPECT_THAT(compacted.error + compacted.output,
+              HasSubstr("not enough free disk space"));
 }
 
 TEST_F(DiskFullTest, ALogOnADiskOfItsOwnIsWatchedToo) {
@@ -257,6 +283,7 @@ TEST_F(DiskFullTest, ALogOnADiskOfItsOwnIsWatchedToo) {
   wal_segment_bytes: 4MiB
 )"));
   ASSERT_TRUE(client_->Put("a", "1").ok());
+  ASSERT_TRUE(client_->Put("c", "1").ok());
   for (auto& disk : log_disks_) ASSERT_TRUE(disk->FillUpTo(6 * kMiB).ok());
   Answer refused;
   EXPECT_TRUE(Eventually([&] {
@@ -264,6 +291,12 @@ TEST_F(DiskFullTest, ALogOnADiskOfItsOwnIsWatchedToo) {
     return absl::StrContains(refused.error, "disk is full");
   })) << refused;
   EXPECT_EQ(client_->Delete("a").seen, Stored("1"));
+  for (int restart = 0; restart < 3; ++restart) {
+    cluster_->KillHardAll();
+    for (auto& disk : log_disks_) ASSERT_TRUE(disk->FillUpTo(0).ok());
+    for (int i = 0; i < 3; ++i) ASSERT_TRUE(cluster_->Restart(i).ok());
+    EXPECT_TRUE(Eventually([&] { return client_->Get("c", 1000).ok(); }));
+  }
   for (auto& disk : log_disks_) disk->MakeRoom();
   EXPECT_TRUE(Eventually([&] { return client_->Put("b", "3", 1000).ok(); }));
 }
@@ -275,19 +308,14 @@ TEST_F(DiskFullTest, AFollowerWithoutAnyRoomLosesNothing) {
   ASSERT_GE(leader, 0);
   const int full = (leader + 1) % 5;
   ASSERT_TRUE(disks_[full]->FillUpTo(0).ok());
-  WriteMoreThanItHolds(full);
+  WriteMoreThanItHolds();
   EXPECT_TRUE(workload_->WaitForWrites(100));
   EXPECT_TRUE(Eventually([&] {
     return absl::StrContains(ReadFile(cluster_->log_path(full)),
-                             "No space left on device");
+                             "the disk is full");
   }));
-  // Where the log has found no room it has ended, in good order.
-  const bool ended = !cluster_->running(full);
+  EXPECT_TRUE(cluster_->running(full));
   disks_[full]->MakeRoom();
-  if (ended) {
-    EXPECT_EQ(cluster_->WaitExit(full), 1);
-    ASSERT_TRUE(cluster_->Restart(full).ok());
-  }
   EXPECT_TRUE(workload_->WaitForWrites(100));
   ASSERT_NO_FATAL_FAILURE(StopAndCheck());
   const absl::Status hashes = cluster_->WaitForEqualHashes(0);
@@ -308,25 +336,15 @@ TEST_F(DiskFullTest, NoServerHasAnyRoomAndAllComeBack) {
     return false;
   }));
   for (auto& disk : disks_) disk->MakeRoom();
-  for (int i = 0; i < 3; ++i) {
-    // Those that still stand have lost nothing either.
-    if (cluster_->running(i)) continue;
-    ASSERT_TRUE(cluster_->Restart(i).ok());
-  }
-  ASSERT_TRUE(cluster_->WaitForLeaders().ok()) << cluster_->LogTails();
-  // One may have ended only now.
-  EXPECT_TRUE(Eventually([&] {
-    for (int i = 0; i < 3; ++i) {
-      if (!cluster_->running(i) && !cluster_->Restart(i).ok()) return false;
-    }
-    return client_->Put("after", "room", 2000).ok();
-  }));
+  EXPECT_TRUE(
+      Eventually([&] { return client_->Put("after", "room", 2000).ok(); }));
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(cluster_->running(i));
   ASSERT_NO_FATAL_FAILURE(StopAndCheck());
   const absl::Status hashes = cluster_->WaitForEqualHashes(0);
   EXPECT_TRUE(hashes.ok()) << hashes << cluster_->LogTails();
 }
 
-TEST_F(DiskFullTest, AServerThatStartsWithoutRoomWaitsForIt) {
+TEST_F(DiskFullTest, AServerThatStartsWithoutRoomOrBallastWaits) {
   const TempDir temp;
   const std::string path = temp.path() + "/notify";
   NotifySocket manager(path);
@@ -335,6 +353,7 @@ TEST_F(DiskFullTest, AServerThatStartsWithoutRoomWaitsForIt) {
   for (int i = 0; i < 3; ++i) manager.WaitFor("READY=1");
   ASSERT_TRUE(client_->Put("a", "1").ok());
   cluster_->KillHard(2);
+  ASSERT_TRUE(std::filesystem::remove(disks_[2]->path() + "/data/db/ballast"));
   ASSERT_TRUE(disks_[2]->FillUpTo(0).ok());
   const auto waits = [&](int times) {
     return Eventually([&] {

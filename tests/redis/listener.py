@@ -158,6 +158,7 @@ class FullDisk(Case):
     def test_only_writes_that_need_space_fail(self) -> None:
         self.start()
         self.assertEqual(self.connect().call("MSET", "a", 1, "b", 2), OK)
+        self.assertEqual(self.connect().call("RPUSH", "l", "x", "y"), 2)
         self.process.stop(signal.SIGKILL)
         self.storage = servers.SMALL_STORAGE.replace("}", ", disk_reserve_bytes: 1024GiB}")
         self.start()
@@ -169,6 +170,8 @@ class FullDisk(Case):
         for reply in writes:
             self.assert_error(reply, "^OOM .*the disk is full")
         self.assertEqual((read, deleted), (b"1", 1))
+        replies = client.pipeline(("MULTI",), ("LPOP", "l"), ("EXPIRE", "l", 100), ("EXEC",))
+        self.assertEqual(replies[-1], [b"x", 1])
 
 
 class WithTls(Case):

@@ -79,6 +79,7 @@ constexpr RareEvent kRareEvents[] = {
     {"zones lost", &Result::zone_losses},
     {"calls of clones rejected", &Result::copies_rejected},
     {"backlogs on limited links", &Result::backlogs},
+    {"writes on full disks", &Result::writes_on_full_disks},
     {"application requests", &Result::answered},
     {"unanswered application requests", &Result::unanswered},
     {"transactions in one group", &Result::local_transactions},

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/store/buffered_engine.h"
 #include "kv/store/deleted_ranges.h"
+#include "tests/simulation/sim_space.h"
 #include "tests/simulation/world.h"
 
 namespace kv739::world {
@@ -77,7 +78,8 @@ std::unique_ptr<kv::MemoryEngine> DurableCopyOf(const kv::View& view) {
 
 class BufferedStore : public kv::MemoryEngine {
  public:
-  BufferedStore(World* world, uint64_t seed) : world_(world), random_(seed) {
+  BufferedStore(World* world, uint64_t seed, SimSpace* space)
+      : world_(world), space_(space), random_(seed) {
     Open(*kv::NewMemoryEngine()->NewView());
   }
 
@@ -90,6 +92,7 @@ class BufferedStore : public kv::MemoryEngine {
 
   absl::Status Apply(kv::Batch* batch) override {
     const auto& twins = *static_cast<TwinBatch*>(batch);
+    twins.buffered->needed_room = batch->needed_room;
     absl::Status status = buffer_->Apply(twins.buffered.get());
     if (!status.ok()) return status;
     for (const kv::DeletedRange& range : twins.ranges) {
@@ -130,7 +133,7 @@ class BufferedStore : public kv::MemoryEngine {
 
   absl::Status Flush() override {
     absl::Status status = buffer_->Flush();
-    CompareViews("the flushed store", *below_);
+    if (status.ok()) CompareViews("the flushed store", *below_);
     return status;
   }
 
@@ -156,7 +159,7 @@ class BufferedStore : public kv::MemoryEngine {
 
   // RocksDB may have flushed on its own what was written out.
   void Crash() override {
-    if (random_.Chance(1, 2)) below_->Crash();
+    if (random_.Chance(1, 2) || space_->limited()) below_->Crash();
     Open(*below_->NewView());
   }
 
@@ -171,8 +174,9 @@ class BufferedStore : public kv::MemoryEngine {
     options.max_dirty_bytes = options.write_out_bytes + (32 << 10);
     options.cache_bytes = uint64_t{256} << random_.Below(10);
     options.value_cache_bytes = uint64_t{16384} << random_.Below(6);
+    options.space = space_->ledger();
     buffer_ = kv::NewBufferedEngine(
-        std::move(below), options,
+        space_->Meter(std::move(below)), options,
         [this](std::function<void()> task) { WriteOutLater(std::move(task)); });
   }
 
@@ -228,6 +232,7 @@ class BufferedStore : public kv::MemoryEngine {
   }
 
   World* const world_;
+  SimSpace* const space_;
   mutable sim::SimRandom random_;
   std::shared_ptr<kv::Engine> buffer_;
   kv::MemoryEngine* below_ = nullptr;  // owned by the buffer
@@ -238,9 +243,9 @@ class BufferedStore : public kv::MemoryEngine {
 
 }  // namespace
 
-std::unique_ptr<kv::MemoryEngine> NewBufferedStore(World* world,
-                                                   uint64_t seed) {
-  return std::make_unique<BufferedStore>(world, seed);
+std::unique_ptr<kv::MemoryEngine> NewBufferedStore(World* world, uint64_t seed,
+                                                   SimSpace* space) {
+  return std::make_unique<BufferedStore>(world, seed, space);
 }
 
 }  // namespace kv739::world

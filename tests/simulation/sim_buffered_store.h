@@ -14,9 +14,11 @@
 
 namespace kv739::world {
 
+class SimSpace;
 class World;
 
-std::unique_ptr<kv::MemoryEngine> NewBufferedStore(World* world, uint64_t seed);
+std::unique_ptr<kv::MemoryEngine> NewBufferedStore(World* world, uint64_t seed,
+                                                   SimSpace* space);
 
 }  // namespace kv739::world
 

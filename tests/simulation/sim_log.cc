@@ -25,11 +25,17 @@ void SimLog::AwaitWrite() {
   });
 }
 
+void SimLog::SetTrimming(bool trimming) {
+  parts_.wal->SetTrimming(trimming_ = trimming);
+  Maintain();
+}
+
 void SimLog::StallEnds() {
   if (writing_ && !failed_) AwaitWrite();
 }
 
 std::vector<wal::GroupWrite> SimLog::TakeWrites() {
+  if (parts_.wal->awaits_space()) return std::exchange(awaited_writes_, {});
   std::vector<wal::GroupWrite> writes;
   for (wal::WalTask& task : tasks_) {
     for (wal::GroupWrite& write : task.writes) {
@@ -41,8 +47,16 @@ std::vector<wal::GroupWrite> SimLog::TakeWrites() {
 
 void SimLog::FinishWrite() {
   const std::vector<wal::GroupWrite> writes = TakeWrites();
-  if (!writes.empty()) {
+  if (!writes.empty() || trimming_ || parts_.wal->awaits_space()) {
     const absl::Status status = parts_.wal->Append(writes);
+    if (parts_.wal->awaits_space()) {
+      awaited_writes_ = writes;
+      parts_.on_no_space();
+      parts_.after(100 * kMillisecond, [this, number = ++awaited_] {
+        if (number == awaited_) FinishWrite();
+      });
+      return;
+    }
     if (!status.ok()) {
       failed_ = true;
       parts_.on_failure(status, {writes.begin(), writes.end()});
@@ -82,6 +96,7 @@ void SimLog::Maintain() {
       parts_.on_failure(status, {});
       return;
     }
+    if (trimming_ && !writing_ && parts_.wal->wants_append()) StartWrite();
     if (status.ok()) Maintain();
   });
 }

@@ -27,6 +27,7 @@ class SimLog : public wal::LogWriter {
     std::function<uint64_t()> write_nanos;
     std::function<void(const wal::GroupWrite&)> on_submit;
     std::function<void(const wal::GroupWrite&)> on_durable;
+    std::function<void()> on_no_space;
     // The write of these failed, or the log cannot go on.
     std::function<void(const absl::Status&, std::deque<wal::GroupWrite>)>
         on_failure;
@@ -39,6 +40,13 @@ class SimLog : public wal::LogWriter {
   bool busy() const override { return writing_ || !queue_.empty(); }
   uint64_t log_bytes(raft::GroupId group) const override {
     return parts_.wal->log_bytes(group);
+  }
+
+  int64_t unused_bytes() const override { return parts_.wal->unused_bytes(); }
+  void SetTrimming(bool trimming);
+  // Those that wait for space. Some of them may be on the disk.
+  const std::vector<wal::GroupWrite>& awaited() const {
+    return awaited_writes_;
   }
 
   // What is under way takes as long as a write does now, not as long as was
@@ -60,6 +68,8 @@ class SimLog : public wal::LogWriter {
   std::vector<wal::WalTask> queue_;
   std::vector<wal::WalTask> tasks_;  // of the write under way
   bool writing_ = false;
+  bool trimming_ = false;
+  std::vector<wal::GroupWrite> awaited_writes_;
   uint64_t awaited_ = 0;  // the newest end of a write that is waited for
   bool failed_ = false;
   bool maintaining_ = false;

@@ -16,6 +16,7 @@
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_backups.h"
 #include "tests/simulation/world_ranges.h"
+#include "tests/simulation/world_tight_disks.h"
 
 namespace kv739::world {
 namespace {
@@ -202,7 +203,7 @@ void Model::Follow(LogFollower* log, const Committed& next) {
       static_cast<uint64_t>(command.op), static_cast<uint64_t>(applied->code));
   NoteEndedSubscriptions(log->group(), subscriptions, machine.feed().table());
   if (kv::TakesSession(command.op) && command.op != kv::Op::kSettleBatch &&
-      WasExecuted(*applied))
+      WasExecuted(*applied) && !absl::StrContains(command.value, kTightPrefix))
     Execute(*log, next, *applied);
   if (command.op == kv::Op::kControl) FollowCollection(*log, command);
 

@@ -7,6 +7,7 @@
 #include "tests/simulation/sim_frames.h"
 #include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_growth.h"
+#include "tests/simulation/world_tight_disks.h"
 #include "tests/simulation/world_workload.h"
 
 namespace kv739::world {
@@ -82,6 +83,7 @@ absl::StatusOr<std::unique_ptr<wal::Wal>> SimServer::OpenWal() {
   options.format_version =
       upgraded_ ? wal::kFormatVersion : wal::kFormatVersion - 1;
   options.new_log_id = world_->random().Next() | 1;
+  options.space = space().ledger();
   return wal::Wal::Open(&disk_->files, "/wal", options);
 }
 
@@ -179,7 +181,10 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
 void SimServer::StartFailed(const absl::Status& status) {
   Note("start failed", static_cast<uint64_t>(status.code()));
   const bool lost = absl::IsDataLoss(status) && suspect_;
-  const bool failed = injected_ || full_ || absl::IsAborted(status) ||
+  // A start waits once another program has outlasted the ballast.
+  const bool no_space = absl::IsResourceExhausted(status) &&
+                        (full_ || space().limited()) && !space().has_ballast();
+  const bool failed = injected_ || no_space || absl::IsAborted(status) ||
                       world_->now() < unreadable_until_;
   if (!lost && !failed) {
     world_->checks().Fail(absl::StrCat("P10 server ", index_,
@@ -230,9 +235,14 @@ void SimServer::StartLog() {
   parts.on_durable = [this](const wal::GroupWrite& write) {
     Write(write, &disk_->durable);
   };
-  parts.on_failure = [this](const absl::Status&,
+  parts.on_no_space = [this] { space().NoteFailure(); };
+  parts.on_failure = [this](const absl::Status& status,
                             std::deque<wal::GroupWrite> writes) {
     Note("log failed");
+    if (absl::IsResourceExhausted(status) && !injected_) {
+      world_->checks().Fail(
+          absl::StrCat("P10 server ", index_, " fails: ", status.ToString()));
+    }
     disk_->under_way = std::move(writes);
     Doom(world_->random().Chance(1, 2));
   };
@@ -277,15 +287,13 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.snapshot.entries = p.snapshot_entries;
   options.snapshot.trailing_entries = p.trailing_entries;
   options.snapshot.min_gap_ms = p.has(Fault::kSnapshots) ? 100 : 2'000;
+  if (space().limited()) options.snapshot.log_bytes = kTightReserveBytes / 16;
   if (p.leases) {
     options.raft.lease_nanos =
         raft::LeaseNanos(options.raft.election_timeout_ticks, kTickNanos);
   }
   process_->transport = std::make_unique<Transport>(this);
   process_->fetcher = std::make_unique<Fetcher>(this);
-  process_->monitor = std::make_unique<server::DiskMonitor>(
-      [this] { return FreeDiskBytes(); },
-      p.has(Fault::kLargeValues) ? 256 << 10 : kReserveBytes);
   server::HostParts parts;
   parts.engine = &disk_->seen;
   parts.log = process_->log.get();
@@ -297,7 +305,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   parts.maps = process_->maps.get();
   parts.background = process_->jobs.get();
   parts.readers = process_->readers.get();
-  parts.disk = process_->monitor.get();
+  parts.disk = space().ledger();
   parts.random = process_->random.get();
   parts.fetcher = process_->fetcher.get();
   parts.remember_lost_log = [this](raft::GroupId group,
@@ -313,7 +321,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   };
   parts.on_failure = [this](const absl::Status& status) {
     Note("host failed", static_cast<uint64_t>(status.code()));
-    if (!injected_ && !suspect_ && !doomed_ && !full_) {
+    if (!injected_ && !suspect_ && !doomed_) {
       world_->checks().Fail(
           absl::StrCat("P10 server ", index_, " fails: ", status.ToString()));
     }
@@ -343,12 +351,17 @@ void SimServer::Tick() {
     process_->host->Tick();
     if (++process_->ticks % kTicksPerSeek == 0) {
       world_->net().SeekMap(index_, process_->ticks / kTicksPerSeek);
+      if (space().limited()) {
+        process_->log->SetTrimming(
+            space().Reclaim(&disk_->store, world_->now(),
+                            std::bind_front(&SimServer::After, this)));
+      }
     }
     if (process_->ticks % Health::kTicksPerCheck == 0)
       world_->health().CheckCounting(this, &process_->commits);
     process_->host->ForEachReplica([this](const server::Replica& replica) {
       world_->result().rests += replica.core().quiet() && replica.Rests();
-      world_->budgets().CheckFeed(replica, *process_->monitor);
+      world_->budgets().CheckFeed(replica, *space().ledger());
     });
     Tick();
   });

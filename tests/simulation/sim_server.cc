@@ -12,13 +12,31 @@
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_applications.h"
+#include "tests/simulation/world_tight_disks.h"
 
 namespace kv739::world {
 
-SimServer::Disk::Disk(World* world, uint64_t incarnation)
-    : files(world->profile().direct),
-      store(world->profile().has(Fault::kWriteBuffer)
-                ? NewBufferedStore(world, incarnation)
+namespace {
+
+uint64_t ReserveOf(const Profile& p) {
+  if (p.has(Fault::kTightDisks)) return kTightReserveBytes;
+  return p.has(Fault::kLargeValues) ? 256 << 10 : kReserveBytes;
+}
+
+std::optional<uint64_t> CapacityOf(const Profile& p, int server) {
+  if (p.capacities.empty()) return std::nullopt;
+  return p.capacities[server];
+}
+
+}  // namespace
+
+SimServer::Disk::Disk(SimServer* server, uint64_t incarnation)
+    : files(server->world_->profile().direct),
+      space(&files, ReserveOf(server->world_->profile()),
+            CapacityOf(server->world_->profile(), server->index_),
+            [server] { return server->FreeDiskBytes(); }),
+      store(server->world_->profile().has(Fault::kWriteBuffer)
+                ? NewBufferedStore(server->world_, incarnation, &space)
                 : kv::NewMemoryEngine()),
       directory(incarnation) {}
 
@@ -30,7 +48,7 @@ SimServer::SimServer(World* world, int index, kv::Address address, bool later)
       clock_(&world->queue()),
       upgraded_(!world->profile().has(Fault::kOldFormat)),
       old_(world->profile().old_server == index),
-      disk_(std::make_unique<Disk>(world, world->random().Next())) {
+      disk_(std::make_unique<Disk>(this, world->random().Next())) {
   if (world->profile().has(Fault::kClockRate)) {
     clock_.SetRate(world->random().Between(900, 1100));
   }
@@ -119,7 +137,10 @@ void SimServer::FinishStep() {
 }
 
 void SimServer::Look() {
-  world_->budgets().CheckLentBytes(disk_->seen.most_lent_bytes());
+  // Only these worlds have transactions of several large values.
+  if (!space().limited()) {
+    world_->budgets().CheckLentBytes(disk_->seen.most_lent_bytes());
+  }
   const auto map = process_->maps->Get();
   if (map->epoch != process_->epoch) {
     Note("map", map->epoch);
@@ -240,7 +261,14 @@ void SimServer::Doom(bool power_loss) {
 
 void SimServer::EndProcess() {
   if (process_ != nullptr) world_->streams().ServerDown(index_);
+  if (process_ != nullptr && process_->log != nullptr &&
+      !process_->log->awaited().empty()) {
+    const auto& writes = process_->log->awaited();
+    disk_->under_way.assign(writes.begin(), writes.end());
+  }
+  const bool ran = process_ != nullptr;
   process_.reset();
+  if (ran) disk_->space.Reopen();
   waiting_ = nullptr;
   // After it: what the host still asks for while it goes never happens.
   ++life_;
@@ -353,7 +381,8 @@ void SimServer::Wipe() {
   EndProcess();
   // Acknowledgements of it may be on their way.
   world_->checks().OnDiskLost(id(), disk_->durable);
-  disk_ = std::make_unique<Disk>(world_, world_->random().Next());
+  disk_ = std::make_unique<Disk>(this, world_->random().Next());
+  if (world_->calm() && space().limited()) space().EnlargeTo(uint64_t{1} << 40);
   suspect_ = gone_ = full_ = sync_fails_ = old_ = false;
   unreadable_until_ = 0;
   stalled_until_ = 0;
@@ -363,7 +392,7 @@ void SimServer::TakeDiskOut() {
   Note("disk taken out");
   world_->checks().OnDiskLost(id(), disk_->durable);
   taken_out_ = std::exchange(
-      disk_, std::make_unique<Disk>(world_, world_->random().Next()));
+      disk_, std::make_unique<Disk>(this, world_->random().Next()));
 }
 
 void SimServer::PutDiskIn() {
@@ -419,8 +448,9 @@ void SimServer::FillDisk(uint64_t nanos, bool really) {
   Note("disk is full", nanos / kMillisecond, really ? 1 : 0);
   full_ = true;
   if (really) {
-    disk_->files.SetCapacity(1, world_->random().Chance(1, 2));
-    injected_ = true;
+    const bool copies = world_->random().Chance(1, 2);
+    disk_->files.SetCapacity(1, copies);
+    injected_ = injected_ || copies;
   }
   world_->queue().Add(world_->now() + nanos, [this, disk = disk_.get()] {
     if (disk != disk_.get()) return;
@@ -474,14 +504,14 @@ void SimServer::TakeCopy() {
 bool SimServer::PutCopyBack() {
   if (copy_.empty()) return false;
   Note("copy put back");
-  disk_ = std::make_unique<Disk>(world_, 0);
+  disk_ = std::make_unique<Disk>(this, 0);
   return PutBack(copy_, &disk_->files, &disk_->store, &disk_->directory).ok();
 }
 
 void SimServer::EndFaults() {
   disk_->files.CrashAt(0);
   disk_->files.FailAt(0);
-  disk_->files.SetCapacity(~uint64_t{0});
+  if (!space().limited()) disk_->files.SetCapacity(~uint64_t{0});
   disk_->store.DieAt(0, false, nullptr);
   disk_->store.Stall(false);
   full_ = false;

@@ -22,7 +22,6 @@
 #include "server/host/host.h"
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
-#include "server/os/disk_monitor.h"
 #include "tests/simulation/sim_checks.h"
 #include "tests/simulation/sim_damaged_store.h"
 #include "tests/simulation/sim_disk_copy.h"
@@ -30,6 +29,7 @@
 #include "tests/simulation/sim_log.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_shadow.h"
+#include "tests/simulation/sim_space.h"
 #include "tests/simulation/sim_store.h"
 #include "tests/simulation/world_health.h"
 #include "tests/simulation/world_queue.h"
@@ -92,6 +92,7 @@ class SimServer {
   SimDirectory& directory() { return disk_->directory; }
   const SimDirectory& directory() const { return disk_->directory; }
   SimClock& clock() { return clock_; }
+  SimSpace& space() { return disk_->space; }
   server::Host* host() { return process_ ? process_->host.get() : nullptr; }
   server::MapHolder* maps() {
     return process_ ? process_->maps.get() : nullptr;
@@ -181,8 +182,10 @@ class SimServer {
   class Fetcher;
 
   struct Disk {
-    Disk(World* world, uint64_t incarnation);
+    Disk(SimServer* server, uint64_t incarnation);
+    ~Disk() { space.Reopen(); }
     wal::FakeFileSystem files;
+    SimSpace space;
     SimStore store;
     DamagedStore seen{&store};  // by the process
     SimDirectory directory;
@@ -199,7 +202,6 @@ class SimServer {
     std::unique_ptr<Jobs> jobs;
     std::unique_ptr<Jobs> readers;
     std::unique_ptr<Fetcher> fetcher;
-    std::unique_ptr<server::DiskMonitor> monitor;
     std::unique_ptr<server::Host> host;
     bool saving_map = false;
     uint64_t ticks = 0;

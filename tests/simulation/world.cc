@@ -24,6 +24,7 @@
 #include "tests/simulation/world_range_deletes.h"
 #include "tests/simulation/world_ranges.h"
 #include "tests/simulation/world_redis.h"
+#include "tests/simulation/world_tight_disks.h"
 #include "tests/simulation/world_workload.h"
 #include "tests/support/history.h"
 #include "tests/support/raft_describe.h"
@@ -92,6 +93,7 @@ World::World(const Options& options, Profile profile)
               [this](raft::GroupId group, MoveStep step, uint64_t move) {
                 faults_->OnStep(group, step, move);
               }}) {
+  kv::StateMachine::checks_most_bytes = true;
   const int all = profile_.servers + profile_.later;
   file_.groups_per_five = static_cast<uint32_t>(profile_.groups_per_five);
   file_.hash_tags = profile_.hash_tags;
@@ -130,7 +132,8 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kLocks, &NewLockUsers),
         std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
         std::pair(Fault::kLargeValues, &NewPressure),
-        std::pair(Fault::kQueues, &NewQueueUsers)}) {
+        std::pair(Fault::kQueues, &NewQueueUsers),
+        std::pair(Fault::kTightDisks, &NewTightDisks)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }
@@ -405,6 +408,13 @@ void World::Calm() {
   for (const auto& server : servers_) {
     server->EndFaults();
     if (!server->later() || server->has_identity()) server->Start();
+  }
+  for (const auto& workload : workloads_) {
+    std::string what;
+    if (!RunUntilTrue(kEndingNanos,
+                      [&] { return (what = workload->Recover()).empty(); })) {
+      return workload->Fail(what + DescribeReplicas());
+    }
   }
   if (!RunUntilTrue(kRecoveryNanos + 10 * kElectionNanos,
                     [this] { return AllLed(); })) {

@@ -117,6 +117,7 @@ struct Result {
   uint64_t over_quota = 0;
   // Of the workloads and the write buffer.
   uint64_t large_values = 0;  // that were read
+  uint64_t writes_on_full_disks = 0;
   uint64_t redis_commands = 0;
   uint64_t popped_elements = 0;
   uint64_t messages = 0;
@@ -187,6 +188,7 @@ class World {
   void Bury(SimServer* server);
   // In the end all members must have the key of Losses.
   void ExpectTheKey() { expects_key_ = true; }
+  std::string DescribeReplicas();
 
  private:
   friend class Disaster;  // has a course of its own
@@ -197,7 +199,6 @@ class World {
   bool RunUntilTrue(uint64_t nanos, F&& done);
   void Calm();
   // For a failure.
-  std::string DescribeReplicas();
   std::string DescribeMap();
   // Nobody who lost its disk says that it is the one it was.
   void CheckIdentities();

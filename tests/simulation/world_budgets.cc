@@ -106,7 +106,7 @@ void Budgets::CheckPages(const kv::Watcher& watcher) {
 }
 
 void Budgets::CheckFeed(const server::Replica& replica,
-                        const server::DiskMonitor& disk) {
+                        const kv::SpaceLedger& disk) {
   constexpr int kTicksOfRound = 25;
   constexpr int kMaxRounds = 6;
   const raft::Core& core = replica.core();
@@ -114,7 +114,7 @@ void Budgets::CheckFeed(const server::Replica& replica,
   const kv::FeedWriter& feed = replica.machine().feed();
   const uint64_t bytes = feed.table().StoredBytes(feed.size());
   Excess& excess = excesses_[{replica.group(), core.term()}];
-  if (!disk.low() || bytes <= disk.reserve_bytes() / 16) {
+  if (!disk.full() || bytes <= disk.reserve_bytes() / 16) {
     excess = {};
   } else if (++excess.ticks >= kTicksOfRound && core.applied() >= excess.last) {
     excess = {excess.rounds + 1, 0, core.last_index()};

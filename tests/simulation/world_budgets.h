@@ -14,7 +14,6 @@
 #include <utility>
 
 #include "kv/watch/watcher.h"
-#include "server/os/disk_monitor.h"
 #include "server/replica/replica.h"
 #include "tests/simulation/sim_checks.h"
 #include "tests/simulation/world_workload.h"
@@ -33,8 +32,7 @@ class Budgets {
   // After each of its results.
   void CheckPages(const kv::Watcher& watcher);
   // At each tick of its server.
-  void CheckFeed(const server::Replica& replica,
-                 const server::DiskMonitor& disk);
+  void CheckFeed(const server::Replica& replica, const kv::SpaceLedger& disk);
 
  private:
   // A round lasts some ticks, and until its first entries are applied.

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "tests/simulation/world_tight_disks.h"
 #include "tests/support/sim_random.h"
 
 namespace kv739::world {
@@ -102,6 +103,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"refused-connections", 12, 6'000},
     {"limited-link", 12, 6'000},
     {"slow-syncs", 12, 6'000},
+    {"tight-disks", 20, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -192,6 +194,53 @@ void Reconcile(const Options& options, Profile* p) {
     // write limit allows.
     Drop({Fault::kOldServer, Fault::kDelay}, p);
   }
+}
+
+// The others are sized for small values, or replace disks and their space.
+void ReconcileTightDisks(const Options& options, sim::SimRandom* random,
+                         Profile* p) {
+  const bool requested = options.with[static_cast<size_t>(Fault::kTightDisks)];
+  const auto others = {Fault::kGrowth,       Fault::kRemovals,
+                       Fault::kZones,        Fault::kHeavyWrites,
+                       Fault::kPoorMajority, Fault::kOldCopy,
+                       Fault::kBackups,      Fault::kOldServer};
+  if (options.earlier != nullptr ||
+      (!requested &&
+       (options.with.any() || std::ranges::any_of(others, [p](Fault other) {
+          return p->has(other);
+        })))) {
+    Drop({Fault::kTightDisks}, p);
+  }
+  if (!p->has(Fault::kTightDisks)) return;
+  Drop(others, p);
+  Drop({Fault::kFullDisk, Fault::kSmallDisks, Fault::kLostServers,
+        Fault::kElections, Fault::kCapacity, Fault::kLimitedLink,
+        Fault::kRanges},
+       p);
+  p->only_disks_fail = random->Chance(1, 3);
+  if (p->only_disks_fail) {
+    decltype(p->faults) kept;
+    for (const Fault kind :
+         {Fault::kTightDisks, Fault::kSnapshots, Fault::kDelete, Fault::kCas,
+          Fault::kLargeValues, Fault::kApplications, Fault::kTransactions,
+          Fault::kExpiry, Fault::kWatch, Fault::kHashes, Fault::kRedis,
+          Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues}) {
+      kept.set(static_cast<size_t>(kind));
+    }
+    p->faults &= kept;
+  }
+  p->faults.set(static_cast<size_t>(Fault::kWriteBuffer));
+}
+
+// A minority may have hardly more than its reserve.
+void DrawCapacities(sim::SimRandom* random, Profile* p) {
+  const uint64_t usual = kTightReserveBytes + (random->Between(6, 16) << 18);
+  for (int i = 0; i < p->servers + p->later; ++i) {
+    const bool small = i == 0 && random->Chance(1, 2);
+    p->capacities.push_back(small ? kTightReserveBytes + (1 << 18)
+                                  : usual + random->Below(1 << 20));
+  }
+  p->move_bytes_per_s = Profile().move_bytes_per_s;
 }
 
 // No others change members, or take away for good what a new group needs.
@@ -359,6 +408,7 @@ std::string Profile::Describe() const {
   for (const auto& [server, bytes] : small_disks) {
     absl::StrAppend(&text, " disk ", server, " has ", bytes >> 20, " MiB,");
   }
+  if (only_disks_fail) absl::StrAppend(&text, " only disks fail,");
   if (has(Fault::kWatch)) {
     absl::StrAppend(&text, " feed of ", feed_keep_ms, " ms and ",
                     feed_keep_bytes, " bytes,");
@@ -414,6 +464,7 @@ Profile DrawProfile(const Options& options) {
         static_cast<uint32_t>(uint64_t{kKinds[i].every_ms} * pace / 100);
   }
   Reconcile(options, &p);
+  ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {
     p.faults.reset(static_cast<size_t>(Fault::kOldCopy));
   }
@@ -517,6 +568,7 @@ Profile DrawProfile(const Options& options) {
   DrawBackups(options, &backups, &p);
   DrawRanges(options, &ranges, &p);
   DrawWorkloads(options, &workloads, &p);
+  if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   return p;
 }
 

@@ -115,6 +115,7 @@ enum class Fault : uint8_t {
   kRefusedConnections,
   kLimitedLink,
   kSlowSyncs,
+  kTightDisks,  // see world_tight_disks.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -135,6 +136,8 @@ struct Profile {
   uint64_t move_bytes_per_s = 32 << 20;
   // By server: the size of its disk above the reserve. Others have plenty.
   std::map<int, uint64_t> small_disks;
+  std::vector<uint64_t> capacities;  // by server, with kTightDisks
+  bool only_disks_fail = false;
   // By server; empty: none has one.
   std::vector<std::string> zones;
   // The cluster file lists them. Otherwise servers only report their own.

@@ -24,6 +24,8 @@ class Workload {
   virtual ~Workload() = default;
 
   virtual void Start() = 0;
+  // In the calm, until it returns "": what must be over before all else ends.
+  virtual std::string Recover() { return ""; }
   void Stop() { stopping_ = true; }
   bool finished() const { return running_ == 0; }
   // Within a step of the server, which appends to its log.

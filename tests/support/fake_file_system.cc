@@ -238,6 +238,11 @@ uint64_t FakeFileSystem::Used() const {
   return used;
 }
 
+uint64_t FakeFileSystem::UsedBytes() const {
+  std::lock_guard lock(mu_);
+  return Used();
+}
+
 absl::Status FakeFileSystem::Injected(Outcome outcome) {
   return outcome == Outcome::kCrash ? absl::AbortedError("the machine is down")
                                     : absl::InternalError("injected failure");

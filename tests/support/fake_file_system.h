@@ -124,6 +124,7 @@ class FakeFileSystem : public FileSystem {
   // ---- looking in, and damage ----
 
   uint64_t operations() const;
+  uint64_t UsedBytes() const;
   uint64_t unsynced() const;
   uint64_t syncs() const;  // durable writes and syncs of files
   std::vector<std::string> Paths() const;

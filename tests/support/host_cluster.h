@@ -147,7 +147,7 @@ class HostCluster {
   // The same, by a server that knows it: its log went up to `end`.
   void LoseGroup(int node, raft::GroupId group, raft::LogPosition end);
   // From the node's next start on; it must outlive the cluster.
-  void WatchDisk(int node, server::DiskMonitor* disk) {
+  void WatchDisk(int node, kv::SpaceLedger* disk) {
     nodes_[node]->monitor = disk;
   }
   // The same, and the node measures the sizes of its replicas.
@@ -213,7 +213,7 @@ class HostCluster {
     bool readers_stalled = false;
     std::string directory;
     server::LostLogs lost;
-    server::DiskMonitor* monitor = nullptr;
+    kv::SpaceLedger* monitor = nullptr;
     server::SlowLog* slow_log = nullptr;
     // On disks in memory; else null.
     std::unique_ptr<StorageSteps> steps;

@@ -82,10 +82,8 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.engine.timeout = absl::Milliseconds(settings.redis_timeout_ms);
   options.engine.max_key_bytes = settings.max_key_bytes;
   options.engine.max_value_bytes = settings.max_value_bytes;
-  options.engine.max_command_bytes =
-      std::clamp<uint64_t>(parts.memory.bytes / 8, 32 << 20, kMaxReplyBytes);
-  options.engine.read_memory =
-      std::max<uint64_t>(parts.memory.bytes / 16, 16 << 20);
+  options.engine.max_command_bytes = settings.memory.redis_large_command;
+  options.engine.read_memory = settings.memory.redis_reads;
   options.engine.map = parts.map;
   options.engine.holds_popped = settings.redis_hold_popped;
   options.engine.exec_error_array = settings.redis_exec_error_array;
@@ -109,14 +107,10 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   // Keys, tokens and scripts are arguments too, however small values must be.
   connection.parser.argument_bytes =
       std::max<size_t>(settings.max_value_bytes, kMaxLineBytes);
-  for (size_t* bytes :
-       {&connection.parser.command_bytes, &connection.unread_bytes,
-        &connection.read_ahead_bytes}) {
-    *bytes = parts.memory.Scale(*bytes, 8 << 20);
-  }
-  for (size_t* bytes : {&connection.request_memory, &connection.reply_memory}) {
-    *bytes = parts.memory.Scale(*bytes, 16 << 20);
-  }
+  connection.parser.command_bytes = connection.unread_bytes =
+      connection.read_ahead_bytes = settings.memory.redis_connection;
+  connection.request_memory = settings.memory.redis_requests;
+  connection.reply_memory = settings.memory.redis_replies;
   return options;
 }
 

@@ -10,7 +10,6 @@
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_file.h"
 #include "server/config/settings.h"
-#include "server/os/usable_memory.h"
 #include "server/request/batch_inbox.h"
 #include "server/request/dispatcher.h"
 #include "server/request/redis_counts.h"
@@ -19,7 +18,6 @@ namespace kv739::redis {
 
 struct FrontEndParts {
   const server::Settings* settings = nullptr;
-  server::MemoryBudget memory;
   const kv::ClusterFile* file = nullptr;  // need not list this server
   kv::Address self;
   uint16_t http_port = 0;          // in the cluster map

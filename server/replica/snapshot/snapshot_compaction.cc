@@ -124,8 +124,8 @@ raft::Index Compaction::Limit(uint64_t log_bytes,
   return std::min({limit, durable_, core.applied()});
 }
 
-void Compaction::Cut(uint64_t now, raft::Index held, raft::Core* core,
-                     Turn& turn) {
+void Compaction::Cut(uint64_t now, raft::Index held, const RoomReports& rooms,
+                     raft::Core* core, Turn& turn) {
   if (!std::exchange(cut_wanted_, false)) return;
   held_back_ = false;
   cut_at_ = now;
@@ -142,6 +142,7 @@ void Compaction::Cut(uint64_t now, raft::Index held, raft::Core* core,
     for (const raft::PeerProgress& peer : core->Status().peers) {
       // Who is away, or gets a snapshot, does not keep the log.
       if (!peer.recently_active || peer.needs_snapshot) continue;
+      if (disk_full_ && peer.behind && rooms.IsAtFloor(peer.id)) continue;
       limit = std::min(limit, peer.match);
     }
   }

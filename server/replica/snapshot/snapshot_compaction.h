@@ -12,9 +12,9 @@
 //
 // On a full disk, flushes are frequent and the tail is as small.
 //
-// The log is held for a follower that is there and behind, within `log_bytes`,
-// and for one that gets a snapshot, until it has caught up, within
-// kHeldLogFactor times that; for nobody else.
+// The log is held for a follower that is there and behind, within `log_bytes`
+// and unless both disks are out of room, and for one that gets a snapshot,
+// until it has caught up, within kHeldLogFactor times that; for nobody else.
 //
 // Owned by the replica, with the loop.
 #ifndef KV739_SERVER_SNAPSHOT_COMPACTION_H_
@@ -28,6 +28,8 @@
 #include "server/replica/snapshot/snapshot_context.h"
 
 namespace kv739::server {
+
+class RoomReports;
 
 struct SnapshotOptions {
   uint64_t entries = 10'000;
@@ -60,7 +62,8 @@ class Compaction {
   void Tick(uint64_t now, const raft::Core& core, bool disk_full);
   // Cuts when a tick or a flush found that it is time; `held` is the lowest
   // index that somebody receives a snapshot of, or 0.
-  void Cut(uint64_t now, raft::Index held, raft::Core* core, Turn& turn);
+  void Cut(uint64_t now, raft::Index held, const RoomReports& rooms,
+           raft::Core* core, Turn& turn);
 
   // Up to where a crash would leave the state machine at least.
   raft::Index durable() const { return durable_; }

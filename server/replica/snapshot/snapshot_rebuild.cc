@@ -6,7 +6,7 @@
 //   poorer      (its leader told it so)         rebuilt from that leader alone
 //   astray      (its leader, or its log, says)  rebuilt with its log
 //   unreadable  hands over, serves on till then rebuilt from any leader
-//   stalled     the same                        waits, and does not lead
+//   stalled     the same                        waits or takes a snapshot
 //
 // Unreadable and stalled ones are better than nobody: without a leader for
 // kLeaderlessTimeouts they may lead again.
@@ -20,6 +20,7 @@
 // voting. Until it is in place nothing is forgotten. A leader that a majority
 // contradicts cannot commit in its term, so after a timeout they accept an
 // earlier snapshot.
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -173,6 +174,17 @@ void ReplicaSnapshots::DiscardOldCopy() {
       });
 }
 
+bool ReplicaSnapshots::OthersHaveRoom() const {
+  DirectoryClient& directory = *replica_->context_.loop->directory;
+  const std::vector<raft::NodeId>& voters =
+      replica_->machine_->configuration().voters;
+  const auto others = std::ranges::count_if(voters, [&](raft::NodeId voter) {
+    return voter != replica_->options_.self && directory.IsThere(voter) &&
+           !directory.rooms().IsAtFloor(voter);
+  });
+  return 2 * others > std::ssize(voters);
+}
+
 void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {
   if (fault_.out || fault_.kind == Fault::Kind::kUnreadable ||
       KV739_PLANTED(O5_damage_is_lived_with)) {
@@ -194,6 +206,10 @@ void ReplicaSnapshots::OnStalled(std::string why) {
             ": resumed applying entries");
     fault_ = Fault();
     replica_->core_->SetFit(true);
+    // A snapshot that the leader has offered has a position.
+    if (state_ == State::kNormal && !receiver_.position().index) {
+      receiver_.Drop();
+    }
     return;
   }
   if (fault_.kind != Fault::Kind::kNone ||
@@ -280,6 +296,10 @@ void ReplicaSnapshots::TickFault(Turn& turn) {
     case Fault::Kind::kStalled:
       if (leads) return AskSomebodyToLead();
       core->SetFit(alone);
+      if (turn.disk_low && core->leader() && OthersHaveRoom() &&
+          !KV739_PLANTED(D7_stalled_follower_gets_no_snapshot)) {
+        receiver_.OfferNewest(core->leader(), turn.now_nanos);
+      }
       return;
   }
   if (fault_.out && core->leader() && !leads) {

@@ -51,18 +51,18 @@ absl::Status IncomingSnapshot::Add(absl::string_view chunk) {
     return absl::FailedPreconditionError(
         "received a chunk before the snapshot header");
   }
-  if (absl::Status fits =
-          space_ == nullptr ? absl::OkStatus() : space_->MayContinue(group_);
-      !fits.ok()) {
+  absl::Status status =
+      space_ == nullptr ? absl::OkStatus() : space_->MayContinue(group_);
+  const uint64_t before = writer_->next_chunk();
+  if (status.ok()) status = writer_->Add(chunk);
+  if (space_ != nullptr && absl::IsResourceExhausted(status)) {
     lacks_space.store(true);
     writer_.reset();
     space_->Release(group_);
-    return fits;
+    return status;
   }
   bytes.fetch_add(chunk.size());
   all_bytes.fetch_add(chunk.size());
-  const uint64_t before = writer_->next_chunk();
-  absl::Status status = writer_->Add(chunk);
   if (status.ok() && writer_->position() != position_) {
     status = absl::FailedPreconditionError("chunk of another snapshot");
   }
@@ -171,6 +171,9 @@ raft::LogPosition SnapshotReceiver::position() const {
 void SnapshotReceiver::Offer(raft::NodeId from, const raft::SnapshotMeta& meta,
                              uint64_t now) {
   if (context_->fetcher == nullptr) return;
+  if (incoming_ != nullptr && incoming_->lacks_space.load()) {
+    return OfferNewest(from, now);
+  }
   latest_ = Offered{from, meta.position};
   if (state_ == State::kIdle) return Begin(now);
   if (state_ == State::kComplete) return;
@@ -248,6 +251,8 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
   ++counts_.failures;
   if (incoming_->lacks_space.load() && absl::IsResourceExhausted(status)) {
     no_space_ = std::string(status.message());
+    // Only a newer one can be smaller, and the sender then drops this one.
+    wanted_.position = {};
     if (!context_->space->FitsInstead(group_, incoming_->total_bytes.load())) {
       blocked_since_.reset();
     } else if (!blocked_since_) {

@@ -39,7 +39,8 @@ absl::Status ReplicaSnapshots::Advance(Turn& turn) {
   if (std::exchange(ticked_, false)) Tick(turn);
   if (!failure_.ok()) return failure_;
   raft::Core* core = replica_->core_.get();
-  compaction_.Cut(turn.now_nanos, offers_.Held(turn.now_nanos), core, turn);
+  compaction_.Cut(turn.now_nanos, offers_.Held(turn.now_nanos),
+                  replica_->context_.loop->directory->rooms(), core, turn);
   // One of a later term than ours (its leader was elected anew, and we have not
   // heard) waits until we are there: our log never has a term above our own.
   if (state_ == State::kNormal && receiver_.ready(turn.now_nanos) &&
@@ -79,7 +80,11 @@ void ReplicaSnapshots::Tick(Turn& turn) {
 bool ReplicaSnapshots::StillWanted() const {
   if (receiver_.state() == SnapshotReceiver::State::kIdle) return true;
   const raft::LogPosition position = receiver_.position();
-  return !position.index || position.index > replica_->core_->commit();
+  const raft::Core& core = *replica_->core_;
+  return !position.index ||
+         position.index > (fault_.kind == Fault::Kind::kStalled
+                               ? core.applied()
+                               : core.commit());
 }
 
 void ReplicaSnapshots::OnReady(const raft::Ready& ready, Turn& turn) {

@@ -63,7 +63,8 @@ class ReplicaSnapshots {
   // What is committed here contradicts the log of the present leader.
   void GoAstray(Turn& turn);
   // What is committed cannot be applied, for the store takes nothing; "": it
-  // can. A leader hands over to one that can. Nothing is rebuilt.
+  // can. A leader hands over to one that can. A follower with a full disk
+  // asks for a snapshot, which may be smaller than the entries that it lacks.
   void OnStalled(std::string why);
   // What is wrong; empty: nothing.
   const std::string& fault() const { return fault_.what; }
@@ -131,6 +132,7 @@ class ReplicaSnapshots {
   absl::Status BeginAnew(raft::LogPosition position, Turn& turn);
 
   void DiscardOldCopy();
+  bool OthersHaveRoom() const;  // enough of them for a majority
   void TickFault(Turn& turn);
   void LookForContradiction(Turn& turn);
   void LeaveService(Fault fault, Turn& turn);

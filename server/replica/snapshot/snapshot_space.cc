@@ -1,6 +1,7 @@
 #include "server/replica/snapshot/snapshot_space.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
@@ -8,6 +9,8 @@
 
 namespace kv739::server {
 namespace {
+
+using Line = kv::SpaceLedger::Line;
 
 // A snapshot below this part of the reserve is always admitted, so that a full
 // disk does not keep an empty group from forming.
@@ -34,33 +37,39 @@ absl::Status SnapshotSpace::Admit(raft::GroupId group, uint64_t raw_bytes) {
   const ClusterSpace::Server own = reports_->ServerOf(self_);
   const int64_t old_bytes = OldCopyBytes(own, group);
 
+  const int64_t free = disk_->Measure();
   const std::lock_guard lock(mutex_);
-  int64_t free = BoundedBytes(disk_->free_bytes());
-  for (const auto& [other, promised] : admitted_) free -= promised.bytes;
-  free = std::max<int64_t>(0, free);
-  if (bytes <= ReplicaCapacity({free - reserve, reserve, own.disk.data})) {
-    admitted_[group] = {bytes, old_bytes > 0 ? reserve / 8 : reserve};
-    return absl::OkStatus();
+  const int64_t room = disk_->Above(Line::kFull);
+  // A replacement may borrow from the reserve, as far as deleting the old copy
+  // pays that back.
+  const int64_t as_replacement = std::min(
+      disk_->Above(Line::kFloor), old_bytes + std::max<int64_t>(room, 0));
+  if (bytes > ReplicaCapacity({room, reserve, own.disk.data}) &&
+      (old_bytes == 0 || bytes > as_replacement)) {
+    return absl::ResourceExhaustedError(absl::StrCat(
+        "not enough disk space for a snapshot of ", DescribeBytes(bytes), ": ",
+        DescribeBytes(free), " are free and the reserve is ",
+        DescribeBytes(reserve), "; free disk space, or replace this server"));
   }
-  if (old_bytes > 0 && bytes <= RepairCapacity(free, reserve, old_bytes)) {
-    admitted_[group] = {bytes, std::min(bytes, reserve / 4) / 2};
-    return absl::OkStatus();
-  }
-  return absl::ResourceExhaustedError(absl::StrCat(
-      "not enough disk space for a snapshot of ", DescribeBytes(bytes), ": ",
-      DescribeBytes(free), " are free and the reserve is ",
-      DescribeBytes(reserve), "; free disk space, or replace this server"));
+  admitted_[group] = {bytes, free, old_bytes > 0 ? Line::kFloor : Line::kFull};
+  disk_->Owe(bytes);
+  return absl::OkStatus();
 }
 
-absl::Status SnapshotSpace::MayContinue(raft::GroupId group) const {
+absl::Status SnapshotSpace::MayContinue(raft::GroupId group) {
+  const int64_t free = disk_ == nullptr ? 0 : disk_->Measure();
   const std::lock_guard lock(mutex_);
-  const auto admitted = admitted_.find(group);
-  if (admitted == admitted_.end()) return absl::OkStatus();
-  const int64_t free = BoundedBytes(disk_->free_bytes());
-  if (free >= admitted->second.stop_below) return absl::OkStatus();
+  const auto found = admitted_.find(group);
+  if (found == admitted_.end()) return absl::OkStatus();
+  Admitted& admitted = found->second;
+  // Compression hides what a chunk takes, so the disk tells what is paid.
+  const int64_t paid = std::clamp<int64_t>(
+      std::exchange(admitted.free, free) - free, 0, admitted.owed);
+  admitted.owed -= paid;
+  disk_->Owe(-paid);
+  if (disk_->Above(admitted.line) + admitted.owed >= 0) return absl::OkStatus();
   return absl::ResourceExhaustedError(absl::StrCat(
-      "not enough disk space to finish a snapshot of ",
-      DescribeBytes(admitted->second.bytes), ": only ", DescribeBytes(free),
+      "not enough disk space to finish a snapshot: only ", DescribeBytes(free),
       " are free; free disk space, or replace this server"));
 }
 
@@ -69,7 +78,7 @@ bool SnapshotSpace::FitsInstead(raft::GroupId group, uint64_t raw_bytes) const {
   const ClusterSpace::Server own = reports_->ServerOf(self_);
   const int64_t old_bytes = OldCopyBytes(own, group);
   const int64_t reserve = BoundedBytes(disk_->reserve_bytes());
-  const int64_t free = BoundedBytes(disk_->free_bytes()) + old_bytes - reserve;
+  const int64_t free = disk_->Above(Line::kFull) + old_bytes;
   return old_bytes > 0 &&
          BoundedBytes(reports_->OnDisk(group, raw_bytes)) <=
              ReplicaCapacity({free, reserve, own.disk.data - old_bytes});
@@ -77,7 +86,9 @@ bool SnapshotSpace::FitsInstead(raft::GroupId group, uint64_t raw_bytes) const {
 
 void SnapshotSpace::Release(raft::GroupId group) {
   const std::lock_guard lock(mutex_);
-  admitted_.erase(group);
+  if (const auto node = admitted_.extract(group)) {
+    disk_->Owe(-node.mapped().owed);
+  }
 }
 
 }  // namespace kv739::server

@@ -12,39 +12,40 @@
 #include <mutex>
 
 #include "absl/status/status.h"
+#include "kv/store/space_ledger.h"
 #include "raft/types.h"
 #include "server/membership/room_reports.h"
-#include "server/os/disk_monitor.h"
 
 namespace kv739::server {
 
 class SnapshotSpace {
  public:
   // Both must outlive it. Without `disk` everything fits.
-  SnapshotSpace(raft::NodeId self, const DiskMonitor* disk,
+  SnapshotSpace(raft::NodeId self, kv::SpaceLedger* disk,
                 const RoomReports* reports)
       : self_(self), disk_(disk), reports_(reports) {}
 
-  // OK, and the space is promised to the group until Release(); or
+  // OK, and the ledger owes the space to the group until Release(); or
   // RESOURCE_EXHAUSTED with the figures. `raw_bytes` is the sender's estimate,
   // before compression.
   absl::Status Admit(raft::GroupId group, uint64_t raw_bytes);
   // Before each chunk: OK, or RESOURCE_EXHAUSTED.
-  absl::Status MayContinue(raft::GroupId group) const;
+  absl::Status MayContinue(raft::GroupId group);
   void Release(raft::GroupId group);
   // The snapshot would fit if the group's present replica were deleted first.
   bool FitsInstead(raft::GroupId group, uint64_t raw_bytes) const;
 
  private:
   struct Admitted {
-    int64_t bytes = 0;
-    int64_t stop_below = 0;  // free bytes, the reserve included
+    int64_t owed = 0;
+    int64_t free = 0;  // on the disk, at the last chunk
+    kv::SpaceLedger::Line line = kv::SpaceLedger::Line::kFull;
   };
 
   const raft::NodeId self_;
-  const DiskMonitor* const disk_;
+  kv::SpaceLedger* const disk_;
   const RoomReports* const reports_;
-  mutable std::mutex mutex_;  // guards admitted_
+  std::mutex mutex_;  // guards admitted_
   std::map<raft::GroupId, Admitted> admitted_;
 };
 

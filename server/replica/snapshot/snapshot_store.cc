@@ -62,6 +62,16 @@ class SnapshotStore::Impl {
     return status;
   }
 
+  // Takes the mutex, but releases the views without it.
+  void DropIf(absl::FunctionRef<bool(const Kept&)> drops) {
+    std::vector<std::shared_ptr<Kept>> dropped;
+    const std::lock_guard lock(mutex);
+    const auto gone = std::partition(kept.begin(), kept.end(),
+                                     [&](const auto& e) { return !drops(*e); });
+    dropped.assign(gone, kept.end());
+    kept.erase(gone, kept.end());
+  }
+
   // With the mutex held. Null when there is none.
   std::shared_ptr<Kept> Find(raft::GroupId group,
                              raft::LogPosition position) const {
@@ -356,6 +366,11 @@ absl::StatusOr<std::unique_ptr<SnapshotCursor>> SnapshotStore::OpenSnapshot(
           "group ", request.group.value(), ": the snapshot at index ",
           request.position.index.value(), " is not available"));
     }
+    // What only this receiver has given up would keep deleted data on disk.
+    impl_->DropIf([&](const Kept& old) {
+      return old.group == request.group && old.streams == 0 &&
+             old.outgoing.size() == 1 && old.readers.contains(to);
+    });
     if (fresh.ok()) fresh = impl_->Keep(*std::move(fresh));
     if (!fresh.ok()) return impl_->Tell(request.group, fresh.status());
     entry = *std::move(fresh);
@@ -384,18 +399,16 @@ absl::StatusOr<std::unique_ptr<SnapshotCursor>> SnapshotStore::OpenSnapshot(
 }
 
 void SnapshotStore::SetServing(raft::GroupId group, bool serving) {
-  std::vector<std::shared_ptr<Kept>> dropped;
-  const std::lock_guard lock(impl_->mutex);
-  if (serving) {
-    impl_->serving.insert(group);
-    return;
+  {
+    const std::lock_guard lock(impl_->mutex);
+    if (serving) {
+      impl_->serving.insert(group);
+      return;
+    }
+    impl_->serving.erase(group);
   }
-  impl_->serving.erase(group);
   // What it was, it may not have been rightly.
-  auto gone = std::partition(impl_->kept.begin(), impl_->kept.end(),
-                             [&](const auto& e) { return e->group != group; });
-  dropped.assign(gone, impl_->kept.end());
-  impl_->kept.erase(gone, impl_->kept.end());
+  impl_->DropIf([group](const Kept& entry) { return entry.group == group; });
 }
 
 bool SnapshotStore::Keeps(raft::GroupId group,
@@ -447,18 +460,12 @@ void SnapshotStore::StopComparing(raft::GroupId group) {
 void SnapshotStore::Expire(bool disk_full) {
   constexpr uint64_t kKeptOnFullDiskNanos = 10'000'000'000;
   const uint64_t now = impl_->clock->MonotonicNanos();
-  std::vector<std::shared_ptr<Kept>> dropped;
-  const std::lock_guard lock(impl_->mutex);
-  auto gone = std::partition(
-      impl_->kept.begin(), impl_->kept.end(), [&](const auto& entry) {
-        return entry->streams > 0 ||
-               (now - entry->used_nanos < kKeptIdleNanos &&
-                (!disk_full ||
-                 now < entry->made_nanos + kKeptOnFullDiskNanos) &&
-                !InstalledByAll(*entry));
-      });
-  dropped.assign(gone, impl_->kept.end());
-  impl_->kept.erase(gone, impl_->kept.end());
+  impl_->DropIf([&](const Kept& entry) {
+    return entry.streams == 0 &&
+           (now - entry.used_nanos >= kKeptIdleNanos ||
+            (disk_full && now >= entry.made_nanos + kKeptOnFullDiskNanos) ||
+            InstalledByAll(entry));
+  });
 }
 
 void SnapshotStore::AddStats(raft::GroupId group, ReplicaStats* stats) const {

@@ -103,14 +103,9 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   request.sets_expiry = whole.SetsExpiry();
   request.weight = static_cast<uint32_t>(whole.size());
   run->request = std::move(request);
-  std::string why =
-      context_.WhyNoRoom(whole.NeedsDiskSpace() && !run->request.only_removes(),
-                         run->request.sets_expiry);
-  if (runs_ + context_.open().decisions().size() >= kv::kMaxOpenTransactions ||
-      run_bytes_ >= kv::kMaxOpenTransactionBytes) {
-    why = absl::StrCat("group ", context_.group().value(),
-                       " has too many open transactions");
-  }
+  std::string why = context_.WhyRejected(
+      run->request.sets_expiry, runs_ + context_.open().decisions().size(),
+      run_bytes_);
   ++runs_;
   run_bytes_ += run->bytes;
   if (!why.empty())
@@ -127,7 +122,7 @@ bool TransactionCoordinator::JoinRun(Operation* request) {
   if (found == writes_.end()) return false;
   Run& run = *found->second;
   if (run.copies.size() >= kMaxCopies ||
-      run_bytes_ >= kv::kMaxOpenTransactionBytes ||
+      run_bytes_ >= context_.options().transaction_bytes ||
       request->session_caller != run.request.session_caller ||
       request->payload() != run.request.payload()) {
     return false;
@@ -330,7 +325,9 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
       .timeout_ms =
           (run->deadline_nanos - std::min(now, run->deadline_nanos)) / kMilli,
-      .joins_hashes = run->joins_hashes()};
+      .joins_hashes = run->joins_hashes(),
+      .only_removes = !run->request.adds_data &&
+                      context_.map()->feature_level >= kv::kLedgerLevel};
   call->node = context_.mail().Ask(call->group, item);
   call->part = std::move(std::get<PartRequest>(item).prepare.part);
   call->heard_nanos = now;
@@ -443,6 +440,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
   entry.session_caller = request.session_caller;
   entry.map_epoch = request.map_epoch;
   entry.sets_expiry = request.sets_expiry;
+  entry.adds_data = request.adds_data;
   entry.weight = static_cast<uint32_t>(decide.own.size());
   if (KV739_PLANTED(X3_forgotten_while_proposed)) attempts_.erase(run->id);
   context_.Propose(std::move(entry), [this, run](kv::Result result) {

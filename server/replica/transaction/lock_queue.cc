@@ -56,7 +56,7 @@ void LockQueue::Add(Claim claim) {
     }
     return claim.done(*outcome, "");
   }
-  if (waiters_.size() >= kMaxWaiters || bytes_ + claim.bytes > kMaxBytes) {
+  if (waiters_.size() >= kMaxWaiters || bytes_ >= max_bytes_) {
     return claim.done(Outcome::kRejected,
                       "too many requests wait for transactions in this group");
   }

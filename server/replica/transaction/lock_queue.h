@@ -27,7 +27,6 @@ namespace kv739::server {
 class LockQueue {
  public:
   static constexpr size_t kMaxWaiters = 65536;
-  static constexpr size_t kMaxBytes = 128 << 20;
   // A client tries another server after a second, so it is told before that.
   static constexpr uint64_t kPatienceNanos = 600'000'000;
 
@@ -46,8 +45,9 @@ class LockQueue {
   };
 
   // `applied` returns the intents of the group's state.
-  explicit LockQueue(std::function<const kv::Intents&()> applied)
-      : applied_(std::move(applied)) {}
+  explicit LockQueue(std::function<const kv::Intents&()> applied,
+                     size_t max_bytes = SIZE_MAX)
+      : applied_(std::move(applied)), max_bytes_(max_bytes) {}
 
   // Any request may go ahead.
   bool idle() const {
@@ -91,6 +91,7 @@ class LockQueue {
   void Settle();
 
   const std::function<const kv::Intents&()> applied_;
+  const size_t max_bytes_;  // of the waiters
   kv::Intents reserved_;
   uint64_t added_ = 0;
   size_t bytes_ = 0;

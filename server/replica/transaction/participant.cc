@@ -48,13 +48,10 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
   const auto call =
       std::make_shared<Call>(Call{.from = from, .bytes = BytesOf(part)});
   const kv::OpenTransactions& open = context_.open();
-  std::string why =
-      context_.WhyNoRoom(part.NeedsDiskSpace(), part.SetsExpiry());
-  if (calls_.size() + open.prepared().size() >= kv::kMaxOpenTransactions ||
-      call_bytes_ + open.prepared_bytes() >= kv::kMaxOpenTransactionBytes) {
-    why = absl::StrCat("group ", context_.group().value(),
-                       " has too many open transactions");
-  }
+  call->adds_data = !request.only_removes && part.NeedsDiskSpace();
+  const std::string why = context_.WhyRejected(
+      part.SetsExpiry(), calls_.size() + open.prepared().size(),
+      call_bytes_ + open.prepared_bytes());
   if (!why.empty()) {
     return context_.mail().Tell(
         from, id.home,
@@ -70,6 +67,7 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
       std::min(now, std::min(request.waited_ms, kLongestMs) * kNanosPerMilli);
   const uint64_t deadline =
       now + std::min(request.timeout_ms, kLongestMs) * kNanosPerMilli;
+  call->deadline_nanos = deadline;
   if (request.mode != PartRequest::Mode::kPrepare)
     return Read(call, std::move(request), since, deadline);
   call->part = std::make_unique<kv::Prepared>(std::move(request.prepare));
@@ -152,8 +150,13 @@ void TransactionParticipant::OnClaimed(const CallPointer& call,
         std::move(done));
   }
   call->proposed = true;
-  context_.Propose(static_cast<const kv::Prepare&>(part),
-                   static_cast<uint32_t>(part.keys.size()), std::move(done));
+  Operation entry;
+  entry.action = kv::Action::kControl;
+  entry.value = kv::EncodeControl(static_cast<const kv::Prepare&>(part));
+  entry.weight = static_cast<uint32_t>(part.keys.size());
+  entry.adds_data = call->adds_data;
+  entry.deadline_nanos = call->deadline_nanos;
+  context_.Propose(std::move(entry), std::move(done));
 }
 
 void TransactionParticipant::Reply(const CallPointer& call, PartReply reply) {

@@ -42,6 +42,8 @@ class TransactionParticipant {
     raft::NodeId from;
     std::unique_ptr<const kv::Prepared> part;  // null for a read
     size_t bytes = 0;
+    bool adds_data = false;
+    uint64_t deadline_nanos = 0;
     bool proposed = false;
     bool aborted = false;
   };

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
 #include "server/replica/replica_task.h"
 #include "server/replica/transaction/fence_requests.h"
 #include "server/replica/transaction/group_mail.h"
@@ -25,7 +26,8 @@ class TransactionContext : public TaskContext {
         task_(task),
         gate_(gate),
         mail_(context, task),
-        locks_([this]() -> const kv::Intents& { return open().intents(); }) {}
+        locks_([this]() -> const kv::Intents& { return open().intents(); },
+               2 * options().transaction_bytes) {}
 
   ReplicaTask* task() const { return task_; }
   GroupMail& mail() { return mail_; }
@@ -57,6 +59,18 @@ class TransactionContext : public TaskContext {
     });
   }
 
+  // Why a transaction cannot begin now, or "". `open` and `open_bytes` are of
+  // those that this group has in the same role.
+  std::string WhyRejected(bool sets_expiry, size_t open,
+                          uint64_t open_bytes) const {
+    if (open >= kv::kMaxOpenTransactions ||
+        open_bytes >= options().transaction_bytes) {
+      return absl::StrCat("group ", group().value(),
+                          " has too many open transactions");
+    }
+    return sets_expiry && writes().expiry().overloaded() ? ExpiryGate::kBacklog
+                                                         : "";
+  }
   void Claim(LockQueue::Claim claim) {
     writes().AddGate(gate_);
     locks_.Add(std::move(claim));

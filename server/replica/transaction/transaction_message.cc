@@ -16,7 +16,8 @@ struct ItemWriter {
   void operator()(const PartRequest& request) const {
     kv::AppendPrepare(request.prepare, out);
     out->push_back(static_cast<char>(request.mode));
-    out->push_back(request.holds_intents ? 1 : 0);
+    out->push_back(static_cast<char>((request.holds_intents ? 1 : 0) |
+                                     (request.only_removes ? 2 : 0)));
     out->push_back(SecondFlagOf(request) ? 1 : 0);
     kv::AppendVarint(out, request.waited_ms);
     kv::AppendVarint(out, request.timeout_ms);
@@ -65,12 +66,16 @@ struct ItemReader {
   kv::Reader* in;
 
   bool operator()(PartRequest& request) const {
-    return kv::ReadPrepare(in, &request.prepare) &&
-           IsValidPart(&request.prepare.part) &&
-           in->Enum(PartRequest::Mode::kPeekThenRead, &request.mode) &&
-           in->Bool(&request.holds_intents) &&
-           in->Bool(&SecondFlagOf(request)) && in->Varint(&request.waited_ms) &&
-           in->Varint(&request.timeout_ms);
+    uint8_t flags = 0;
+    const bool good =
+        kv::ReadPrepare(in, &request.prepare) &&
+        IsValidPart(&request.prepare.part) &&
+        in->Enum(PartRequest::Mode::kPeekThenRead, &request.mode) &&
+        in->Byte(&flags) && flags < 4;
+    request.holds_intents = (flags & 1) != 0;
+    request.only_removes = (flags & 2) != 0;
+    return good && in->Bool(&SecondFlagOf(request)) &&
+           in->Varint(&request.waited_ms) && in->Varint(&request.timeout_ms);
   }
   bool operator()(PartReply& reply) const {
     return kv::ReadTransactionId(in, &reply.id) &&

@@ -26,6 +26,8 @@ struct PartRequest {
   uint64_t timeout_ms = 0;
   // Of a read. It is sent as `after_conflict`, which only a prepare has.
   bool joins_hashes = false;
+  // A full disk accepts it, whatever its steps are. From kv::kLedgerLevel on.
+  bool only_removes = false;
 };
 
 struct PartReply {

@@ -1,8 +1,10 @@
 """Servers with a memory limit and a small disk each. The mounts are private to this process."""
 
+import contextlib
 import ctypes
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -61,6 +63,19 @@ class SmallServers(fixture.Cluster):
     def free_mib(self):
         disks = [os.statvfs(self.disk(address)) for address in self.addresses]
         return min(disk.f_bavail * disk.f_frsize for disk in disks) >> 20
+
+    def leave_free(self, mib):
+        """As another program, takes the rest of each disk."""
+        for address in self.addresses:
+            with open(self.disk(address) / "other", "ab") as file:
+                for step in (64 << 20, 1 << 20, 4096):
+                    with contextlib.suppress(OSError):
+                        while not mib or shutil.disk_usage(file.name).free - step >= mib << 20:
+                            os.posix_fallocate(file.fileno(), os.path.getsize(file.name), step)
+
+    def return_space(self):
+        for address in self.addresses:
+            (self.disk(address) / "other").unlink()
 
     def describe_disks(self):
         """The free space of each disk, and the sizes and times of its newest files."""

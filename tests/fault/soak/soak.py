@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Three servers of the smallest size run all workloads while their disks fill and empty.
 
-No server may exceed its memory, use up its disk or stop, small gets must stay fast, and every
-workload must succeed again after each cycle.
+In each cycle, another program also takes all free space for a while. No server may exceed its
+memory, use up its disk or stop, small gets must stay fast, and every workload must succeed again.
 """
 
 import argparse
@@ -23,6 +23,7 @@ DISK_MIB = 2048
 REPORTED_FREE_MIB = 64
 FILL_TIMEOUT_S = DISK_MIB // 2  # servers may slow large writes to 2 MB/s
 FULL_SECONDS = 60
+TAKEN_SECONDS = 30
 MAX_P99_MS = 100
 
 
@@ -81,7 +82,16 @@ class Soak:
         deleted = time.monotonic()
         self.wait_for("free space", lambda: self.cluster.free_mib() > DISK_MIB // 4)
         print(f"space was free {time.monotonic() - deleted:.0f} s after the deletes", flush=True)
+        self.take_all_space()
         self.wait_for_rounds()
+
+    def take_all_space(self):
+        end = time.monotonic() + TAKEN_SECONDS
+        while time.monotonic() < end:
+            self.cluster.leave_free(0)
+            check(self.client.get("small") == b"value", "a get has failed")
+            time.sleep(0.2)
+        self.cluster.return_space()
 
     def wait_for_rounds(self):
         before = {one: count.value for one, count in self.successes.items()}

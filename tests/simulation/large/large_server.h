@@ -83,7 +83,7 @@ class LargeCluster::Server final : private server::Transport,
   sim::SimRandom random_{info_.id.value()};
   wal::FakeFileSystem files_;
   std::unique_ptr<kv::MemoryEngine> engine_ = kv::NewMemoryEngine();
-  server::DiskMonitor disk_{[] { return uint64_t{1} << 40; }, kReserveBytes};
+  kv::SpaceLedger disk_{[] { return uint64_t{1} << 40; }, kReserveBytes};
   std::unique_ptr<wal::Wal> wal_;
   std::unique_ptr<SimLog> log_;
   std::unique_ptr<server::MapHolder> maps_;

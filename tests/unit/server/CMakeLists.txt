@@ -15,11 +15,11 @@ set(replica_tests replica/old_values_test.cc
   replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
   replica/replica_store_test.cc replica/slot_mover_test.cc replica/slot_message_test.cc
   replica/lock_queue_test.cc
-  base/disk_monitor_test.cc base/reclaim_policy_test.cc)
+  base/space_ledger_test.cc base/reclaim_policy_test.cc)
 kv739_tests(server_host_tests
   TESTS host/host_test.cc host/scan_host_test.cc host/quiet_host_test.cc host/host_threads_test.cc
     host/host_fault_test.cc host/host_audit_test.cc host/turn_host_test.cc
-    host/budget_host_test.cc host/lock_queue_host_test.cc
+    host/budget_host_test.cc host/space_host_test.cc host/lock_queue_host_test.cc
     host/observed_host_test.cc host/large_and_cold_host_test.cc ${replica_tests}
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
     host/data_model_host_test.cc host/backup_host_test.cc host/namespace_host_test.cc

@@ -34,6 +34,12 @@ http::Response SetResponse(absl::string_view key, const kv::Result& result) {
   return JsonAnswer(json);
 }
 
+kv::Request BlindDelete(const std::string& key) {
+  kv::Request request = KeyRequest(kv::Action::kDelete, key);
+  request.options.Set(kv::Option::kBlind);
+  return request;
+}
+
 }  // namespace
 
 void OlderRoutes::GetText(const RouteRequest& request,
@@ -70,7 +76,7 @@ void OlderRoutes::DeleteText(const RouteRequest& request,
   const auto key = request.DecodedTail();
   if (!key.ok()) return reply(BadRequest(key.status()));
   WriteKey(
-      client_for_(request), request, KeyRequest(kv::Action::kDelete, *key),
+      client_for_(request), request, BlindDelete(*key),
       [](const kv::Result& result) {
         return !result.found ? NoSuchKey()
                              : TextAnswer("Deleted successfully.");
@@ -157,7 +163,7 @@ void OlderRoutes::Set(const RouteRequest& request, http::Reply reply) const {
 void OlderRoutes::Delete(const RouteRequest& request, http::Reply reply) const {
   const std::string key(request.parameters.Text("key"));
   WriteKey(
-      client_for_(request), request, KeyRequest(kv::Action::kDelete, key),
+      client_for_(request), request, BlindDelete(key),
       [](const kv::Result& result) {
         return JsonAnswer({{"existed", result.found}});
       },

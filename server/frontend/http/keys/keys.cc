@@ -123,6 +123,9 @@ void DeleteKey(const KeyClient& client, const RouteRequest& request,
                http::Reply reply) {
   auto deletion = ParseKeyRequest(kv::Action::kDelete, request);
   if (!deletion.ok()) return reply(BadRequest(deletion.status()));
+  if (!request.parameters.Flag("old") && !deletion->IsConditional()) {
+    deletion->options.Set(kv::Option::kBlind);
+  }
   WriteKey(
       client, request, *std::move(deletion),
       [old = request.parameters.Flag("old")](kv::Result& result) {

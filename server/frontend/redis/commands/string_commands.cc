@@ -256,7 +256,7 @@ absl::Span<const Command> StringCommands() {
       {"psetex", 4, kWrite, kOneKey, RunPSetEx},
       {"getset", 3, kWrite, kOneKey, RunGetSet},
       {"getdel", 2, kWrite | kRemoves, kOneKey, RunGetDel},
-      {"getex", -2, kWrite, kOneKey, RunGetEx},
+      {"getex", -2, kWrite | kRemoves, kOneKey, RunGetEx},
       {"mget", -2, kRead | kSplittable, kAllKeys, RunMGet},
       {"mset", -3, kWrite, {1, -1, 2}, RunMSet},
       {"msetnx", -3, kWrite, {1, -1, 2}, RunMSetNx},

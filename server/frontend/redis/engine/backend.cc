@@ -4,15 +4,15 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/store/space_ledger.h"
 #include "raft/planted.h"
-#include "server/os/disk_monitor.h"
 
 namespace kv739::redis {
 namespace {
 
 bool IsFullDisk(const kv::Result& failure) {
   return failure.code == kv::Code::kOverloaded &&
-         absl::StrContains(failure.message, server::kDiskIsFull);
+         absl::StrContains(failure.message, kv::kDiskIsFull);
 }
 
 // Never LOADING, TRYAGAIN, CLUSTERDOWN or READONLY: clients repeat a command

@@ -211,8 +211,8 @@ TEST_F(DirectWriteTest, TheBufferSendsWhatIsLargeThatWay) {
   EXPECT_EQ(ReadDurable(*engine_, "a2"), "many2");
   EXPECT_EQ(ReadDurable(*engine_, "a2999"), "many");
   EXPECT_EQ(ReadDurable(*engine_, "b7"), "many");
-  // What cannot go that way goes the other.
-  counting->sorted_error = absl::ResourceExhaustedError("planted");
+  // What cannot go that way goes the other, unless space is lacking.
+  counting->sorted_error = absl::UnavailableError("planted");
   write(3000, "more");
   EXPECT_EQ(counting->batches, 2);
   EXPECT_EQ(counting->sorted, 1);

@@ -1,9 +1,10 @@
-// The RocksDB engine on a full disk: recovery, and compaction.
+// The RocksDB engine on a full disk: waiting, and compaction.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <atomic>
 #include <filesystem>
+#include <future>
 #include <random>
 #include <string>
 #include <thread>
@@ -39,54 +40,47 @@ absl::Status EnterWorldOnce() {
   return *world;
 }
 
-TEST(EngineFullDisk, MustBeOpenedAnewWhenTheDiskHasRoomAgain) {
+TEST(EngineFullDisk, WritesWaitForSpaceAndGoOn) {
   const absl::Status world = EnterWorldOnce();
   if (!world.ok()) GTEST_SKIP() << world.message();
-  auto disk = test::SmallDisk::Mount(256 << 20);
-  ASSERT_TRUE(disk.ok()) << disk.status();
-  const std::string dir = (*disk)->path() + "/db";
-  auto opened = OpenRocksEngine(dir, EngineOptions());
-  ASSERT_TRUE(opened.ok()) << opened.status();
-  std::unique_ptr<Engine> engine = *std::move(opened);
-  ASSERT_TRUE(PutAndFlush(engine.get(), 0, 100).ok());
-  ASSERT_TRUE((*disk)->FillUpTo(0).ok());
-  // A file that does not fit is no error of the store.
-  EXPECT_TRUE(absl::IsResourceExhausted(WriteSorted(engine.get(), 1000)));
-  EXPECT_TRUE(engine->background_error().ok());
-  EXPECT_FALSE(PutAndFlush(engine.get(), 100, 1000).ok());
-  EXPECT_TRUE(absl::IsResourceExhausted(engine->background_error()));
-  (*disk)->MakeRoom();
-  const absl::Time end = absl::Now() + absl::Seconds(30);
-  while (!absl::IsAborted(engine->background_error()) && absl::Now() < end) {
-    absl::SleepFor(absl::Milliseconds(1));
+  const auto disk = test::SmallDisk::Mount(256 << 20).value();
+  const std::string dir = disk->path() + "/db";
+  const auto space = SpaceLedger::Open(dir, dir, 32 << 20);
+  const auto engine = OpenRocksEngine(dir, {.space = space.get()}).value();
+  space->SetWaiting(true);
+  for (int round = 0; round < 10; ++round) {
+    ASSERT_TRUE(disk->FillUpTo(uint64_t{4096} * round * round).ok());
+    auto written = std::async(std::launch::async, [&] {
+      return round % 2 == 0 ? PutAndFlush(engine.get(), 0, 1000)
+                            : WriteSorted(engine.get(), 1000);
+    });
+    while (!space->has_waiters()) std::this_thread::yield();
+    disk->MakeRoom();
+    EXPECT_TRUE(written.get().ok());
+    EXPECT_TRUE(engine->background_error().ok());
   }
-  // It claims to have recovered, and must not be believed.
-  EXPECT_TRUE(absl::IsAborted(engine->background_error()));
-  EXPECT_TRUE(absl::IsAborted(PutAndFlush(engine.get(), 2000, 100)));
-  EXPECT_TRUE(absl::IsAborted(engine->Flush()));
-  EXPECT_TRUE(absl::IsAborted(WriteSorted(engine.get(), 10)));
-  {
-    auto ingestion = engine->NewIngestion("b", "c", (*disk)->path() + "/in");
-    ASSERT_TRUE(ingestion.ok()) << ingestion.status();
-    ASSERT_TRUE((*ingestion)->Put("b1", "1").ok());
-    EXPECT_TRUE(absl::IsAborted((*ingestion)->Commit()));
-  }
-  engine.reset();
-  opened = OpenRocksEngine(dir, EngineOptions());
-  ASSERT_TRUE(opened.ok()) << opened.status();
-  engine = *std::move(opened);
-  EXPECT_TRUE(PutAndFlush(engine.get(), 3000, 100).ok());
-  {
-    auto ingestion = engine->NewIngestion("b", "c", (*disk)->path() + "/in");
-    ASSERT_TRUE(ingestion.ok()) << ingestion.status();
-    ASSERT_TRUE((*ingestion)->Put("b1", "1").ok());
-    const absl::Status committed = (*ingestion)->Commit();
-    EXPECT_TRUE(committed.ok()) << committed;
-  }
-  std::string value;
-  for (const char* key : {"a0", "a99", "a3099", "b1"}) {
-    auto found = engine->Get(key, &value);
-    EXPECT_TRUE(found.ok() && *found) << key;
+  ASSERT_TRUE(disk->FillUpTo(0).ok());
+  auto written = std::async(std::launch::async,
+                            [&] { return PutAndFlush(engine.get(), 0, 10); });
+  while (!space->has_waiters()) std::this_thread::yield();
+  space->SetWaiting(false);
+  EXPECT_TRUE(absl::IsResourceExhausted(written.get()));
+}
+
+TEST(EngineFullDisk, OpensOnItsBallastAgainAndAgain) {
+  const absl::Status world = EnterWorldOnce();
+  if (!world.ok()) GTEST_SKIP() << world.message();
+  const auto disk = test::SmallDisk::Mount(64 << 20).value();
+  const std::string dir = disk->path() + "/db";
+  for (int start = 0; start < 10; ++start) {
+    const auto space = SpaceLedger::Open(dir, dir, 32 << 20);
+    const auto engine = OpenRocksEngine(dir, {.space = space.get()});
+    ASSERT_TRUE(engine.ok()) << engine.status();
+    space->Check();
+    ASSERT_TRUE(start > 0 || PutAndFlush(engine->get(), 0, 10).ok());
+    std::string value;
+    EXPECT_TRUE((*engine)->Get("a9", &value).value());
+    ASSERT_TRUE(disk->FillUpTo(0).ok());
   }
 }
 
@@ -109,10 +103,12 @@ class EngineCompaction : public ::testing::Test {
       });
     }
   }
-  void Reopen(const EngineOptions& options = {}) {
+  void Reopen(uint64_t reserve = 0) {
     engine_.reset();
+    space_.emplace([this] { return FreeBytes(); }, reserve);
     engine_ = NewBufferedEngine(
-        OpenRocksEngine(disk_->path() + "/db", options).value(), {});
+        OpenRocksEngine(disk_->path() + "/db", {.space = &*space_}).value(),
+        {.space = &*space_});
   }
   static std::string Slot(int slot) { return std::to_string(100 + slot); }
   static std::string Key(int n) {
@@ -157,6 +153,7 @@ class EngineCompaction : public ::testing::Test {
 
   std::mt19937_64 random_{1};
   std::unique_ptr<test::SmallDisk> disk_;
+  std::optional<SpaceLedger> space_;
   std::unique_ptr<Engine> engine_;
 };
 
@@ -199,8 +196,8 @@ TEST_F(EngineCompaction, NeedsLessSpaceThanTheLiveData) {
   ExpectCompactedTo(kKeys / 8 * 3);
 }
 
-TEST_F(EngineCompaction, LeavesItsReserveToOtherWriters) {
-  Reopen({.write_buffer_bytes = kMiB, .compaction_reserve_bytes = 20 * kMiB});
+TEST_F(EngineCompaction, LeavesWhatIsOwedToOtherWriters) {
+  space_->Owe(20 * kMiB);
   ASSERT_TRUE(disk_->FillUpTo(44 * kMiB).ok());
   std::atomic<bool> done = false;
   uint64_t least_free = UINT64_MAX;
@@ -231,6 +228,7 @@ TEST_F(EngineCompaction, ALongScanReleasesTheFilesThatWereReplaced) {
 }
 
 TEST_F(EngineCompaction, StepsDoNotFillTheDiskWhileACursorKeepsTheirInput) {
+  Reopen(80 * kMiB);
   ASSERT_TRUE(disk_->FillUpTo(20 * kMiB).ok());
   const auto view = engine_->NewView();
   const auto cursor = view->NewCursor("", "z", CacheUse::kLeave);

@@ -44,9 +44,6 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
     changes_left_ = after;
   }
   void Die() { FailChange(0, true); }
-  void Heal() { changes_left_ = kNever; }
-  // What the disk says that it has free.
-  void SetFreeBytes(uint64_t bytes) { free_bytes_ = bytes; }
   // While none has failed.
   int64_t changes() const { return kNever - changes_left_; }
   int64_t reads() const { return kNever - reads_left_; }
@@ -95,12 +92,6 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
                   rocksdb::IODebugContext* debug) override {
     Status status = Change();
     return status.ok() ? target()->LinkFile(from, to, options, debug) : status;
-  }
-  Status GetFreeSpace(const std::string& /*path*/,
-                      const rocksdb::IOOptions& /*options*/, uint64_t* free,
-                      rocksdb::IODebugContext* /*debug*/) override {
-    *free = free_bytes_;
-    return Status::OK();
   }
 
  private:
@@ -170,7 +161,6 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
     return left == 0 || (left < 0 && for_good_) ? error_ : Status::OK();
   }
 
-  std::atomic<uint64_t> free_bytes_{uint64_t{1} << 40};
   std::atomic<int64_t> reads_left_{kNever};
   std::atomic<bool> reads_fail_for_good_{false};
   std::atomic<int64_t> changes_left_{kNever};

@@ -190,9 +190,12 @@ TEST_F(RocksDiskTest, DeletesFilesThatWereReplacedDuringARead) {
 }
 
 TEST_F(RocksDiskTest, OnlyLargeFilesOnARoomyDiskWaitAsTrash) {
-  RocksFileSystem files(disk_, dir_.path(), nullptr);
+  SpaceLedger space([this] { return disk_->free_bytes; }, 256 << 20);
+  RocksFileSystem files(disk_, dir_.path(),
+                        std::make_shared<CompactionRoom>(&space));
   const std::string table = dir_.path() + "/000007.sst";
   const auto becomes_trash = [&](uint64_t bytes) {
+    space.Measure();
     std::ofstream(table).close();
     std::filesystem::resize_file(table, bytes);
     return files.RenameFile(table, table + ".trash", {}, nullptr).ok();

@@ -230,9 +230,12 @@ int64_t TableFiles(const std::string& dir) {
 }
 
 TEST(StoreFaults, ACompactionWithoutRoomStopsNothing) {
+  std::atomic<uint64_t> free = 1 << 20;
+  SpaceLedger space([&free] { return free.load(); }, 256 << 20);
+  EngineOptions options = SmallEngine();
+  options.space = &space;
   Store store;
-  ASSERT_TRUE(store.Open().ok());
-  store.files()->SetFreeBytes(1 << 20);
+  ASSERT_TRUE(store.Open(std::make_shared<FaultyFiles>(), options).ok());
   constexpr int kWrites = 100;
   for (int i = 0; i < kWrites; ++i) {
     const absl::Status status = PutAndFlush(store.get(), i);
@@ -245,27 +248,10 @@ TEST(StoreFaults, ACompactionWithoutRoomStopsNothing) {
   EXPECT_TRUE(store->background_error().ok());
   const std::string db = store.path() + "/db";
   EXPECT_GE(TableFiles(db), kWrites);
-  store.files()->SetFreeBytes(uint64_t{1} << 40);
+  EXPECT_EQ(store->backlog(), Backlog::kNoSpace);
+  free = uint64_t{1} << 40;
   while (TableFiles(db) >= kWrites) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
-}
-
-TEST(StoreFaults, WithLowMemoryCompactionsContinueInPartOfTheReserve) {
-  EngineOptions options = SmallEngine();
-  options.compaction_reserve_bytes = 256 << 20;
-  options.low_memory = true;
-  constexpr int kWrites = 40;
-  for (const uint64_t free_mib : {100, 60}) {
-    Store store;
-    ASSERT_TRUE(store.Open(std::make_shared<FaultyFiles>(), options).ok());
-    store.files()->SetFreeBytes(free_mib << 20);
-    for (int i = 0; i < kWrites; ++i) {
-      const absl::Status status = PutAndFlush(store.get(), i);
-      ASSERT_TRUE(status.ok()) << status << " at " << i;
-    }
-    EXPECT_EQ(store->backlog() == Backlog::kNoSpace, free_mib == 60);
-    EXPECT_EQ(TableFiles(store.path() + "/db") >= kWrites, free_mib == 60);
   }
 }
 
@@ -277,10 +263,6 @@ TEST(StoreFaults, AQuotaThatIsUsedUpIsAFullDisk) {
       0, true, rocksdb::IOStatus::IOError("planted", std::strerror(EDQUOT)));
   EXPECT_FALSE(PutAndFlush(store.get(), 2).ok());
   EXPECT_TRUE(absl::IsResourceExhausted(store->background_error()));
-  store.files()->Heal();
-  while (!absl::IsAborted(store->background_error())) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
   ASSERT_TRUE(store.Open().ok());
   std::string value;
   EXPECT_TRUE(*store->Get("k1", &value));

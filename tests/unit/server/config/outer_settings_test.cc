@@ -363,6 +363,7 @@ TEST(Settings, TableIsSound) {
   const std::regex field(R"(^  (uint32_t|uint64_t|bool|std::string) \w+ = .*)");
   size_t fields = 0;
   for (std::string line; std::getline(header, line);) {
+    if (line == "struct Settings {") fields = 0;
     fields += std::regex_match(line, field);
   }
   EXPECT_EQ(AllSettings().size(), fields);

@@ -1,8 +1,7 @@
 // What hosts do to stay within their disks, and not to wait without need.
-#include <array>
-#include <optional>
+#include <string>
 
-#include "server/os/disk_monitor.h"
+#include "kv/store/space_ledger.h"
 #include "server/replica/move/slot_message.h"
 #include "tests/unit/server/host/data_model_fixture.h"
 
@@ -34,51 +33,10 @@ class BudgetHostTest : public DataModelHostTest {
       EXPECT_TRUE(Put(KeyIn(0), "small").ok());
     }
   }
-  // Stores `keys` values of `bytes`, and then gives all servers this disk.
-  void StartWithValues(DiskMonitor* disk, int keys, size_t bytes) {
-    Start();
-    renewals_.clear();
-    for (int n = 0; n < keys; ++n) {
-      const std::string key = KeyIn(0, absl::StrCat(n, "/"));
-      ASSERT_TRUE(Put(key, std::string(bytes, 'v')).ok());
-      renewals_.push_back(Write(Action::kTouch, key, "", kDay));
-    }
-    ASSERT_TRUE(Put("small", "v").ok());
-    for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, disk);
-    RestartAll();
-    cluster_->Tick(300);
-  }
-  void ExpectRenewalsToPauseBefore(size_t limit, size_t value_bytes) {
-    for (size_t bytes = 0; Do({renewals_[0]}).ok(); bytes += value_bytes) {
-      ASSERT_LT(bytes, limit);
-    }
-    EXPECT_TRUE(Do({Write(Action::kTouch, "small", "", kDay)}).found);
-    cluster_->Tick(50);
-    EXPECT_TRUE(Do({renewals_[0]}).found);
-  }
-  // `count` followers of group 0 get `free` bytes, the other servers 1 TiB.
-  void GiveFollowers(int count, uint64_t reserve, uint64_t free) {
-    static std::array<uint64_t, 5> bytes;
-    static std::array<std::optional<DiskMonitor>, 5> disks;
-    bytes.fill(uint64_t{1} << 40);
-    for (int node = 0; node < 5; ++node) {
-      cluster_->Crash(node);
-      cluster_->WatchDisk(
-          node, &disks[node].emplace([node] { return bytes[node]; }, reserve));
-    }
-    for (int node = 0; node < 5; ++node) cluster_->Restart(node);
-    cluster_->Tick(1000);
-    const int leader = cluster_->ElectLeader(Group(0));
-    for (int n = 1; n <= count; ++n) bytes[(leader + n) % 5] = free;
-    cluster_->Tick(150);
-    ASSERT_EQ(cluster_->ElectLeader(Group(0)), leader);
-  }
   void RestartAll() {
     for (int node = 0; node < 5; ++node) cluster_->Crash(node);
     for (int node = 0; node < 5; ++node) cluster_->Restart(node);
   }
-
-  std::vector<kv::Step> renewals_;
 };
 
 TEST_F(BudgetHostTest, AnUpgradeSweepsTheIndexAndLaterDeletesLeaveNothing) {
@@ -122,61 +80,8 @@ TEST_F(BudgetHostTest, AGracefulStopKeepsTheElapsedTime) {
   EXPECT_LE(Get(KeyIn(0)).ttl_ms, kDay - 5000);
 }
 
-TEST_F(BudgetHostTest, FastWritersWaitForTheNextCheckOfANearlyFullDisk) {
-  constexpr uint64_t kReserve = 1 << 20;
-  static DiskMonitor disk([] { return kReserve + 1; }, kReserve);
-  Start();
-  for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &disk);
-  RestartAll();
-  cluster_->Tick(100);
-  const std::string key = KeyIn(0), value(4000, 'x');
-  for (size_t bytes = 0; Put(key, value).ok(); bytes += value.size()) {
-    ASSERT_LT(bytes, kReserve / 8);
-  }
-  EXPECT_TRUE(Do({{Action::kDelete, key}}).found);
-  EXPECT_TRUE(Do(Steps({{Action::kDelete, key}})).ok());
-  cluster_->Tick(50);
-  EXPECT_TRUE(Put(key, value).ok());
-}
-
-TEST_F(BudgetHostTest, ALeaderWithSpaceDoesNotOverrunAFullMajority) {
-  static DiskMonitor full([] { return 0; }, 1 << 20);
-  Start();
-  for (int node = 0; node < 3; ++node) cluster_->WatchDisk(node, &full);
-  RestartAll();
-  cluster_->Tick(300);
-  ASSERT_GE(cluster_->ElectLeader(Group(0)), 3);
-  EXPECT_THAT(Put(KeyIn(0), "v").message,
-              ::testing::HasSubstr("full on 3 servers"));
-  EXPECT_FALSE(Do(Steps({Write(Action::kPut, KeyIn(0))})).ok());
-  EXPECT_TRUE(Do(Steps({{Action::kDelete, KeyIn(0)}})).ok());
-}
-
-TEST_F(BudgetHostTest, DisksThatFillTogetherSlowLargeWrites) {
-  static uint64_t free = 0;
-  static DiskMonitor full([] { return free; }, 64 << 20);
-  static uint64_t others_free = 0;
-  static DiskMonitor others([] { return others_free; }, 64 << 20);
-  free = 40 << 20;
-  others_free = 128 << 20;
-  Start({}, kv::kBudgetLevel);
-  for (int node = 0; node < 5; ++node)
-    cluster_->WatchDisk(node, node == 0 ? &full : &others);
-  RestartAll();
-  ExpectLargeWritesSlowed("nearly full");
-  others_free = 1 << 30;  // they have compacted first
-  ExpectLargeWritesSlowed("nearly full");
-  free = 20 << 20;
-  cluster_->Tick(300);
-  EXPECT_THAT(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).message,
-              ::testing::HasSubstr(kDiskIsFull));
-  EXPECT_TRUE(Put(KeyIn(0), "small").ok());
-  while (others.was_nearly_full()) others.Check();
-  EXPECT_TRUE(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).ok());
-}
-
 TEST_F(BudgetHostTest, TheCompactionBacklogOfAFollowerSlowsLargeWrites) {
-  static DiskMonitor disk([] { return 1 << 30; }, 1 << 20);
+  static kv::SpaceLedger disk([] { return 1 << 30; }, 1 << 20);
   Start({}, kv::kBudgetLevel);
   for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &disk);
   RestartAll();
@@ -187,87 +92,6 @@ TEST_F(BudgetHostTest, TheCompactionBacklogOfAFollowerSlowsLargeWrites) {
   cluster_->Tick(100);
   for (int n = 0; n < 2; ++n)
     EXPECT_TRUE(Put(KeyIn(0), std::string(kv::kMaxValueBytes, 'x')).ok());
-}
-
-TEST_F(BudgetHostTest, OnlySmallRenewalsUseTheLastOfTheReserve) {
-  static DiskMonitor full([] { return 0; }, 1 << 20);
-  StartWithValues(&full, 1, kv::kLargeValueBytes);
-  EXPECT_TRUE(Do({Write(Action::kTouch, "small", "", kDay)}).found);
-  EXPECT_EQ(Do({renewals_[0]}).code, kv::Code::kOverloaded);
-}
-
-TEST_F(BudgetHostTest, LargeRenewalsDoNotCostANeighbourItsLease) {
-  constexpr uint64_t kReserve = 256 << 20;
-  static uint64_t free = 0;
-  static DiskMonitor disk([] { return free; }, kReserve);
-  free = 4 * kReserve;
-  StartWithValues(&disk, 1, 100'000);
-  ASSERT_TRUE(Put("lease", std::string(10'000, 'x'), kDay).ok());
-  free = kReserve / 4;
-  cluster_->Tick(100);
-  ASSERT_TRUE(Do({renewals_[0]}).found) << "large ones are only slowed";
-  for (int n = 0; Do({renewals_[0]}).found; ++n) ASSERT_LT(n, 3);
-  EXPECT_TRUE(Do({Write(Action::kTouch, "lease", "", kDay)}).found);
-}
-
-TEST_F(BudgetHostTest, FastRenewalsCannotOverrunTheReserve) {
-  constexpr uint64_t kReserve = 8 << 20;
-  static DiskMonitor full([] { return kReserve - 1; }, kReserve);
-  static DiskMonitor nearly_full([] { return kReserve + 1; }, kReserve);
-  for (DiskMonitor* disk : {&full, &nearly_full}) {
-    for (const size_t bytes : {4000, 100'000}) {
-      StartWithValues(disk, 1, bytes);
-      ExpectRenewalsToPauseBefore(kReserve / 4, bytes);
-    }
-  }
-}
-
-TEST_F(BudgetHostTest, RenewalsWaitForOneFullFollower) {
-  constexpr uint64_t kReserve = 8 << 20;
-  static DiskMonitor full([] { return kReserve - 1; }, kReserve);
-  static DiskMonitor ample([] { return uint64_t{1} << 40; }, kReserve);
-  StartWithValues(&ample, 1, 100'000);
-  cluster_->WatchDisk(0, &full);
-  RestartAll();
-  cluster_->Tick(300);
-  ExpectRenewalsToPauseBefore(kReserve / 4, 100'000);
-}
-
-TEST_F(BudgetHostTest, ALargeRenewalNeedsSpaceForItsCopies) {
-  static uint64_t free = 0;
-  static DiskMonitor disk([] { return free; }, 256 << 20);
-  free = 400 << 20;
-  StartWithValues(&disk, 9, kv::kMaxValueBytes);
-  EXPECT_THAT(Do(Steps(renewals_)).message, ::testing::HasSubstr("renew less"));
-  free = 500 << 20;
-  cluster_->Tick(100);
-  EXPECT_TRUE(Do(Steps(renewals_)).ok());
-}
-
-TEST_F(BudgetHostTest, LargeRenewalsMustFitAllFollowers) {
-  StartWithValues(nullptr, 9, kv::kMaxValueBytes);
-  GiveFollowers(1, 256 << 20, 300 << 20);
-  EXPECT_THAT(Do(Steps(renewals_)).message, ::testing::HasSubstr("renew less"));
-  EXPECT_TRUE(Do({renewals_[0]}).found);
-  GiveFollowers(1, 256 << 20, 500 << 20);
-  EXPECT_TRUE(Do(Steps(renewals_)).ok());
-  cluster_->Tick(100);
-  EXPECT_FALSE(Do(Steps(renewals_)).ok()) << "it may not be applied yet";
-  cluster_->Tick(400);
-  EXPECT_TRUE(Do(Steps(renewals_)).ok());
-}
-
-TEST_F(BudgetHostTest, FastWritersWaitForMostFollowersButNotForFew) {
-  constexpr uint64_t kReserve = 1 << 20;
-  const std::string value(4000, 'x');
-  Start();
-  for (const int nearly_full : {2, 3}) {
-    GiveFollowers(nearly_full, kReserve, kReserve + 1);
-    size_t bytes = 0;
-    while (bytes < kReserve / 8 && Put(KeyIn(0), value).ok())
-      bytes += value.size();
-    EXPECT_EQ(bytes < kReserve / 8, nearly_full == 3);
-  }
 }
 
 TEST_F(BudgetHostTest, ABusyPrefixDoesNotEndTheCursorOfAQuietOne) {

@@ -16,8 +16,8 @@
 #include "kv/directory/directory.h"
 #include "kv/request/backup.h"
 #include "kv/request/transaction.h"
+#include "kv/store/space_ledger.h"
 #include "kv/watch/watcher.h"
-#include "server/os/disk_monitor.h"
 #include "server/replica/transaction/transaction_message.h"
 #include "tests/support/host_cluster.h"
 #include "tests/support/requests.h"
@@ -640,7 +640,7 @@ TEST_F(DataModelHostTest, AFenceThatCannotProceedLetsOtherTransactionsPass) {
 
 TEST_F(DataModelHostTest, EventsGiveWayOnAFullDiskOfAnyMember) {
   constexpr uint64_t kReserve = 1 << 20;
-  static DiskMonitor disk([] { return kReserve / 2; }, kReserve);
+  static kv::SpaceLedger disk([] { return kReserve / 2; }, kReserve);
   Start();
   const std::string key = KeyIn(0);
   ASSERT_TRUE(Put(key, std::string(2000, 'x')).ok());

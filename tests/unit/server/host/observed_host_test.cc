@@ -12,9 +12,9 @@
 #include "kv/data_size.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/store/space_ledger.h"
 #include "server/log/slow_log.h"
 #include "server/membership/room_reports.h"
-#include "server/os/disk_monitor.h"
 #include "tests/support/host_cluster.h"
 #include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
@@ -260,7 +260,7 @@ TEST_F(DataSizeTest, SlotsThatAreStillMovingInDoNotCount) {
 
 TEST(DiskReports, ARestartedPeerGetsOneWhenItConnects) {
   constexpr int64_t kFreeBytes = 300 << 20;
-  DiskMonitor disk([] { return kFreeBytes; }, 0);
+  kv::SpaceLedger disk([] { return kFreeBytes; }, 0);
   testing::HostCluster cluster(3);
   cluster.WatchDisk(0, &disk);
   cluster.Crash(0);
@@ -283,7 +283,8 @@ TEST(DiskReports, ARestartedPeerGetsOneWhenItConnects) {
 TEST(DiskReports, ASpareReportsItsReserveOnceTheLevelAllowsIt) {
   constexpr int64_t kReserveBytes = 256 << 20;
   constexpr int kSpare = 3;
-  DiskMonitor disk([] { return 2 * kReserveBytes; }, kReserveBytes);
+  // An ample disk, whose reports are rare.
+  kv::SpaceLedger disk([] { return 20 * kReserveBytes; }, kReserveBytes);
   testing::HostCluster cluster(4);
   ASSERT_EQ(cluster.map().Spares().size(), 1);
   cluster.WatchDisk(kSpare, &disk);
@@ -295,7 +296,7 @@ TEST(DiskReports, ASpareReportsItsReserveOnceTheLevelAllowsIt) {
   };
   ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
   cluster.Tick(100);
-  ASSERT_EQ(reported().free, kReserveBytes);
+  ASSERT_EQ(reported().free, 19 * kReserveBytes);
   ASSERT_TRUE(cluster.Change(kv::RaiseLevel{kv::kPlanLevel, 0, 2}).ok());
   cluster.Tick(100);
   EXPECT_EQ(reported().reserve, kReserveBytes);

@@ -1004,7 +1004,7 @@ TEST_F(InstallTest, ALogWithoutAStateIsALoss) {
 
 TEST(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
   uint64_t free = 5'000;
-  DiskMonitor disk([&free] { return std::optional(free); }, 10'000);
+  kv::SpaceLedger disk([&free] { return std::optional(free); }, 10'000);
   HostCluster cluster(5, SmallLogs());
   PutMany(cluster, 0, 100, 1000);
   const int node = (cluster.ElectLeader(kGroup) + 1) % 5;

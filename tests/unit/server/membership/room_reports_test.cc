@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
-#include "server/os/disk_monitor.h"
+#include "kv/store/space_ledger.h"
 #include "server/replica/snapshot/snapshot_space.h"
 
 namespace kv739::server {
@@ -214,7 +214,7 @@ TEST(RoomReportsTest, ANewMemberMustHoldTheWholeReplica) {
 
 TEST(RoomReportsTest, ASnapshotIsAdmittedOnlyIfItFits) {
   uint64_t free = 400 * kMiB;
-  DiskMonitor disk([&free] { return std::optional(free); }, 100 * kMiB);
+  kv::SpaceLedger disk([&free] { return std::optional(free); }, 100 * kMiB);
   disk.Check();
   RoomReports rooms;
   SnapshotSpace space(NodeId(1), &disk, &rooms);
@@ -229,9 +229,10 @@ TEST(RoomReportsTest, ASnapshotIsAdmittedOnlyIfItFits) {
   space.Release(GroupId(1));
 
   // A repair borrows the reserve, which deleting the old copy pays back.
-  EXPECT_FALSE(space.Admit(GroupId(1), 70 * kMiB).ok());
+  EXPECT_FALSE(space.Admit(GroupId(1), 45 * kMiB).ok());
   rooms.Said(NodeId(1), DiskOf(0, GroupId(1), 70));
-  EXPECT_TRUE(space.Admit(GroupId(1), 70 * kMiB).ok());
+  EXPECT_FALSE(space.Admit(GroupId(1), 50 * kMiB).ok()) << "not the floor";
+  EXPECT_TRUE(space.Admit(GroupId(1), 45 * kMiB).ok());
   EXPECT_TRUE(space.MayContinue(GroupId(1)).ok());
 }
 

@@ -11,8 +11,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "kv/store/space_ledger.h"
 #include "server/frontend/redis/commands/sha1.h"
-#include "server/os/disk_monitor.h"
 #include "tests/support/certificates.h"
 #include "tests/unit/server/redis/session_fixture.h"
 
@@ -115,7 +115,7 @@ TEST_F(ScriptStoreTest, AFlushOfFewScriptsDoesNotScanTheSlots) {
 TEST_F(ScriptStoreTest, ScriptsRunIfTheClusterCannotHoldThem) {
   for (const kv::Code code : {kv::Code::kInvalidArgument, kv::Code::kOverQuota,
                               kv::Code::kOverloaded}) {
-    FailWrites(code, server::kDiskIsFull);
+    FailWrites(code, kv::kDiskIsFull);
     EXPECT_EQ(Ask(here_, "SCRIPT LOAD PING"), "$40 " + sha_);
     EXPECT_EQ(EvalSha(here_), "+PONG");
   }

@@ -387,14 +387,16 @@ TEST(Wal, AFullDiskIsNamedAndFinalOnlyWhenTheSpaceIsNeeded) {
   EXPECT_THAT(full.message(), HasSubstr("16384 bytes"));
   EXPECT_FALSE(wal->wants_maintenance());  // not again and again
   ASSERT_TRUE(AppendOne(*wal, Entries(1, 2, 1)).ok());
-  const absl::Status failure = AppendOne(*wal, Entries(1, 3, 5, 4000));
-  EXPECT_EQ(failure.code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_EQ(AppendOne(*wal, Entries(1, 3, 1)), failure);
-  // After the space is there again, a restart is enough.
-  wal.reset();
+  const GroupWrite more = Entries(1, 3, 5, 4000);
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    EXPECT_TRUE(absl::IsResourceExhausted(AppendOne(*wal, more)));
+    EXPECT_TRUE(wal->awaits_space());
+  }
   fs.SetCapacity(1 << 20);
-  wal = MustOpen(&fs);
-  EXPECT_GE(LastIndex(*wal, kGroup, 1), 2u);
+  ASSERT_TRUE(AppendOne(*wal, more).ok());
+  EXPECT_EQ(wal->Read(kGroup, Index(1), Index(7), 1 << 20)->size(), 7u);
+  wal.reset();
+  EXPECT_EQ(LastIndex(*MustOpen(&fs), kGroup, 1), 7u);
 }
 
 TEST(Wal, SparesAreFilledAheadAndRecycled) {
