@@ -242,6 +242,9 @@ class Cluster {
     for (const auto& done : effects.done) {
       KV739_KV_CHECK(done->result.ok(), done->result.message.c_str());
     }
+    for (const client::NodeIndex node : effects.connect) {
+      client_.OnHello(node, kv::IdentityOf(map_), now());
+    }
     for (const client::NodeIndex node : effects.send) {
       std::string payload;
       const FrameType type = client::EncodeOperations(
