@@ -32,6 +32,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/transaction.h"
 #include "kv/store/buffer_table.h"
 #include "kv/store/buffered_view.h"
 #include "kv/store/engine.h"
@@ -54,10 +55,14 @@ constexpr uint64_t kJudgedReads = 1024;
 // With one miss in so many reads, misses are most of what reading costs.
 constexpr uint64_t kReadsOfAMiss = 4;
 
+// A spill file stays until its batch is flushed, so it leaves space for the
+// table file of the largest batch. Stopping any sooner could exhaust the
+// memory.
 RecordRef SpillIfThereIsRoom(const BufferOptions& options, RecordRef record) {
   options.space->Measure();
-  return options.space->Writable(SpaceLedger::Line::kFull) <
-                 static_cast<int64_t>(record->cost())
+  return options.space->Writable(SpaceLedger::Line::kLast) <
+                 static_cast<int64_t>(2 * kMaxTransactionDataBytes +
+                                      record->cost())
              ? record
              : RecordRef::Spill(options.spill_directory, std::move(record));
 }
