@@ -314,7 +314,10 @@ void Loop::HandleTick(Turn& turn) {
       balance_.Due(ticks_)) {
     BalanceLeaders(turn);
   }
-  if (ticks_ % options_.raft.ticks_per_second == 0 && !stopping_) GiveWay(turn);
+  if (ticks_ % options_.raft.ticks_per_second == 0 && !stopping_) {
+    GiveWay(turn);
+    for (raft::GroupId group : std::exchange(undeleted_, {})) RemoveData(group);
+  }
   // At once, and again while somebody could not take over.
   const bool low = turn.disk_low;
   const bool now_low = low && !was_low_;

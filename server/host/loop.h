@@ -164,7 +164,7 @@ class Loop {
   // See SnapshotContext::discard.
   void Discard(raft::GroupId group, raft::LogPosition end, Turn& turn);
   // Its log is gone; what is left is its data.
-  void RemoveData(Replica* replica);
+  void RemoveData(raft::GroupId group);
   bool LogBusy();
   void FinishTurn(Turn& turn);
   void PublishLeader(raft::GroupId group, raft::NodeId leader);
@@ -242,6 +242,7 @@ class Loop {
   // Replicas that this node has no more, kept until the log writes under way
   // are done and then until their data is gone.
   absl::flat_hash_map<raft::GroupId, std::unique_ptr<Replica>> retired_;
+  std::vector<raft::GroupId> undeleted_;  // of these, for lack of space
   absl::flat_hash_set<raft::GroupId> being_made_;  // see MakeGroup()
   // What replicas that are gone have voted; in the log too.
   absl::flat_hash_map<raft::GroupId, raft::HardState> hard_states_;

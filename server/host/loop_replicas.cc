@@ -150,7 +150,7 @@ void Loop::HandleDurable(DurableEvent event, Turn& turn) {
   TouchWaiting(turn);
   for (DurableGroup& group : event.groups) {
     if (group.log_removed) {
-      RemoveData(group.replica);
+      RemoveData(group.replica->group());
     } else if (!group.replica->retired()) {
       group.replica->Persisted(group.position);
       group.replica->Touch(turn);
@@ -168,12 +168,12 @@ void Loop::TouchWaiting(Turn& turn) {
   waiting_.clear();
 }
 
-void Loop::RemoveData(Replica* replica) {
-  const raft::GroupId group = replica->group();
+void Loop::RemoveData(raft::GroupId group) {
   parts_.background->Run([this, group] {
     absl::Status status =
         kv::StateMachine::Remove(parts_.engine, group, parts_.install_dir);
     Post([this, group, status](Turn&) {
+      if (absl::IsResourceExhausted(status)) return undeleted_.push_back(group);
       if (!status.ok()) {
         // What is left is found and removed at the next start.
         LogWarn(EventType::kStorage, group,
