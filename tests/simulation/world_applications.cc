@@ -72,6 +72,12 @@ void Applications::BeginCalm() {
 }
 
 void Applications::CheckOverdue(uint64_t calm_since) {
+  // Expiry waits while a full disk leaves its group without credit or majority.
+  for (const auto& server : world_->servers()) {
+    if (server->space().limited() && server->space().ledger()->full()) {
+      calm_since = std::max(calm_since, world_->now());
+    }
+  }
   model_.CheckOverdue(calm_since);
   world_->queue().Add(world_->now() + 200 * kMillisecond,
                       [this, calm_since] { CheckOverdue(calm_since); });
