@@ -101,9 +101,9 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
   return absl::OkStatus();
 }
 
-void PendingWrites::Spill(const Engine& engine, Item* item) const {
+void PendingWrites::Spill(Batch* batch, Item* item) const {
   if (item->value().size() < kLargeValueBytes) return;
-  RecordRef spilled = engine.Spill(item->value(), read_bytes_);
+  RecordRef spilled = batch->Spill(item->value(), read_bytes_);
   if (!spilled) return;
   StoredValue value = item->value_;
   value.bytes = spilled->value();

@@ -91,8 +91,8 @@ class PendingWrites {
   void ReadTogether(const Engine& engine);
   // Reads the item unless it is known. DATA_LOSS for a record that is none.
   absl::Status Read(const Engine& engine, Item* item);
-  // For an entry that needs many values at once; see Engine::Spill().
-  void Spill(const Engine& engine, Item* item) const;
+  // For an entry that needs many values at once; see Batch::Spill().
+  void Spill(Batch* batch, Item* item) const;
   // Adds the records of all keys that were changed, in the order in which
   // they were first named. It frees their values, so only Clear() may follow.
   void WriteTo(Batch* batch);

@@ -103,9 +103,9 @@ class StateMachineImpl : public StateMachine {
       size_t max_read_bytes, absl::Span<const raft::Entry> entries,
       std::vector<ApplyResult>* results) override {
     if (entries.empty()) return 0;
+    batch_->needs_room = needs_room_;
     // It is not built again until the engine accepts an empty one.
     if (large_batch_failed_) {
-      if (!needs_room_) batch_->needed_room = 0;
       const absl::Status room = engine_->Apply(batch_.get());
       if (!room.ok()) return room;
     }
@@ -248,7 +248,6 @@ class StateMachineImpl : public StateMachine {
     if (changed_slots_ != nullptr) {
       batch_->Put(SlotTableKey(group_), EncodeSlotTable(*changed_slots_));
     }
-    batch_->needed_room = needs_room_ ? batch_->bytes() : 0;
     return engine_->Apply(batch_.get());
   }
 

@@ -55,18 +55,6 @@ constexpr uint64_t kJudgedReads = 1024;
 // With one miss in so many reads, misses are most of what reading costs.
 constexpr uint64_t kReadsOfAMiss = 4;
 
-// A spill file stays until its batch is flushed, so it leaves space for the
-// table file of the largest batch. Stopping any sooner could exhaust the
-// memory.
-RecordRef SpillIfThereIsRoom(const BufferOptions& options, RecordRef record) {
-  options.space->Measure();
-  return options.space->Writable(SpaceLedger::Line::kLast) <
-                 static_cast<int64_t>(2 * kMaxTransactionDataBytes +
-                                      record->cost())
-             ? record
-             : RecordRef::Spill(options.spill_directory, std::move(record));
-}
-
 class BufferBatch : public Batch {
  public:
   explicit BufferBatch(const BufferOptions* options) : options_(*options) {}
@@ -87,9 +75,26 @@ class BufferBatch : public Batch {
   }
   void Clear() override {
     changes_.clear();
-    bytes_ = 0;
+    bytes_ = spilled_bytes_ = lent_bytes_ = 0;
+    is_whole_ = true;
   }
   uint64_t bytes() const override { return bytes_; }
+  RecordRef Spill(absl::string_view value, size_t held) override {
+    if (held <= options_.spill_bytes) return {};
+    RecordRef record = RecordRef::Make(0, "", value, false);
+    if (TrySpill(&record, 0)) lent_bytes_ += std::ssize(value);
+    return record;
+  }
+
+  // Whether the write buffer may take the batch now.
+  bool TakeRoom() {
+    if (is_whole_ && (!needs_room || Fits(std::max(bytes_, wanted_bytes_)))) {
+      wanted_bytes_ = 0;
+      return true;
+    }
+    wanted_bytes_ = std::max(bytes_, wanted_bytes_);
+    return false;
+  }
 
   absl::Span<const BufferTable::Change> changes() const { return changes_; }
 
@@ -97,18 +102,46 @@ class BufferBatch : public Batch {
   void Add(const HashedKey& key, absl::string_view head, absl::string_view tail,
            bool deleted) {
     bytes_ += key.bytes.size() + head.size() + tail.size();
+    const bool spills = bytes_ > options_.spill_bytes &&
+                        head.size() + tail.size() >= kLargeValueBytes;
+    // A batch that must wait for room anyway only counts its large values.
+    if (spills && needs_room && !Fits(bytes_)) [[unlikely]] {
+      is_whole_ = false;
+      return;
+    }
     changes_.push_back(
         {RecordRef::Make(key.hash, key.bytes, head, deleted, tail), {}});
-    if (bytes_ > options_.spill_bytes &&
-        head.size() + tail.size() >= kLargeValueBytes) [[unlikely]] {
-      RecordRef& record = changes_.back().record;
-      record = SpillIfThereIsRoom(options_, std::move(record));
+    // These files stay until the batch is flushed, so they leave space for the
+    // table file of the largest batch. Lent copies are gone by then.
+    if (spills) [[unlikely]] {
+      TrySpill(&changes_.back().record,
+               int64_t{2} * kMaxTransactionDataBytes - lent_bytes_);
     }
+  }
+  bool TrySpill(RecordRef* record, int64_t space_to_leave) {
+    const auto cost = static_cast<int64_t>((*record)->cost());
+    options_.space->Measure();
+    if (options_.space->Writable(SpaceLedger::Line::kLast) <
+        space_to_leave + cost) {
+      return false;
+    }
+    *record = RecordRef::Spill(options_.spill_directory, std::move(*record));
+    spilled_bytes_ += cost;
+    options_.space->Measure();
+    return true;
+  }
+  // The batch's own temporary files do not count against it.
+  bool Fits(uint64_t bytes) const {
+    return options_.space->Fits(static_cast<int64_t>(bytes) - spilled_bytes_);
   }
 
   const BufferOptions& options_;
   std::vector<BufferTable::Change> changes_;
   uint64_t bytes_ = 0;
+  uint64_t wanted_bytes_ = 0;  // when it was last rejected
+  int64_t spilled_bytes_ = 0;
+  int64_t lent_bytes_ = 0;  // the part of those that Spill() has returned
+  bool is_whole_ = true;    // no value was left out
 };
 
 // Generations that follow each other, oldest first.
@@ -202,7 +235,7 @@ class BufferedEngine : public Engine {
   absl::Status Apply(Batch* batch) override {
     absl::Status error = below_->background_error();
     if (!error.ok()) return error;
-    if (batch->needed_room > 0 && !options_.space->Fits(batch->needed_room)) {
+    if (!static_cast<BufferBatch*>(batch)->TakeRoom()) {
       return absl::ResourceExhaustedError(
           "not enough disk space; free some, or delete keys");
     }
@@ -258,11 +291,6 @@ class BufferedEngine : public Engine {
     ReadMany(reads, ValueCache::Disk::kSkip);
     // The others are counted when they are read again.
     CountReads(std::ranges::count_if(reads, &KeyRead::done));
-  }
-
-  RecordRef Spill(absl::string_view value, size_t held) const override {
-    if (held <= options_.spill_bytes) return {};
-    return SpillIfThereIsRoom(options_, RecordRef::Make(0, "", value, false));
   }
 
   bool reads_go_to_files() const override { return reads_go_to_files_; }

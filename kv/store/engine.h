@@ -55,9 +55,15 @@ class Batch {
   virtual void Clear() = 0;
   virtual uint64_t bytes() const = 0;
 
-  // The write buffer applies it only if this fits the ledger. 0: its space is
-  // held already. Clear() keeps it.
-  uint64_t needed_room = 0;
+  // For a caller that holds `held` bytes of values while it fills the batch: a
+  // copy of `value` that uses no memory, or none if it must keep the value.
+  virtual RecordRef Spill(absl::string_view /*value*/, size_t /*held*/) {
+    return {};
+  }
+
+  // The write buffer applies the batch only if the ledger has room for it. Once
+  // it was rejected, it needs as much room again, even after Clear().
+  bool needs_room = false;
 };
 
 // About how much a range holds.
@@ -200,11 +206,6 @@ class Engine {
       read.done = found.ok();
       read.found = found.value_or(false);
     }
-  }
-  // For a caller that holds `held` bytes of values: a copy of `value` that
-  // uses no memory, or none if it can afford to keep the value.
-  virtual RecordRef Spill(absl::string_view /*value*/, size_t /*held*/) const {
-    return {};
   }
   // Many of the latest reads were not answered from memory.
   virtual bool reads_go_to_files() const { return false; }

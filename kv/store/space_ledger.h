@@ -85,9 +85,8 @@ class SpaceLedger {
   // The room above a line, on the fuller disk. It may be negative.
   int64_t Above(Line line) const;
   // Whether the room above the floor has `bytes` beside all holds.
-  bool Fits(uint64_t bytes) const {
-    return Room() - BytesOf(Line::kFloor) - held_ >=
-           static_cast<int64_t>(bytes);
+  bool Fits(int64_t bytes) const {
+    return Room() - BytesOf(Line::kFloor) - held_ >= bytes;
   }
   // What can be allocated above a line right now.
   int64_t Writable(Line line) const { return Free() - BytesOf(line); }

@@ -195,7 +195,7 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
 
 bool Replica::FitsLog(uint64_t bytes) const {
   const kv::SpaceLedger& space = *context_.loop->space->log();
-  return space.Fits(bytes) ||
+  return space.Fits(static_cast<int64_t>(bytes)) ||
          context_.loop->snapshots->log->unused_bytes() - space.held() >=
              static_cast<int64_t>(bytes);
 }

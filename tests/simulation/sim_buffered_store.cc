@@ -92,7 +92,7 @@ class BufferedStore : public kv::MemoryEngine {
 
   absl::Status Apply(kv::Batch* batch) override {
     const auto& twins = *static_cast<TwinBatch*>(batch);
-    twins.buffered->needed_room = batch->needed_room;
+    twins.buffered->needs_room = batch->needs_room;
     absl::Status status = buffer_->Apply(twins.buffered.get());
     if (!status.ok()) return status;
     for (const kv::DeletedRange& range : twins.ranges) {

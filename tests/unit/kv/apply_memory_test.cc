@@ -148,13 +148,44 @@ TEST(SpilledTransaction, KeepsItsValuesInFiles) {
   EXPECT_EQ(machine->Get("a")->value, value);
   EXPECT_EQ(machine->Get("a")->expiry, 5U);
   EXPECT_EQ(machine->Get("b")->value, value + "y");
-  const RecordRef spilled = group.engine().Spill(value, 1);
+  const RecordRef spilled = group.engine().NewBatch()->Spill(value, 1);
   std::ifstream maps("/proc/self/maps");
   const std::string start = absl::StrCat(absl::Hex(spilled.get()), "-");
   std::string line;
   while (std::getline(maps, line) && !line.starts_with(start)) {
   }
   EXPECT_TRUE(line.ends_with("(deleted)")) << line;
+}
+
+TEST(SpillTest, BatchWithoutRoomWaitsUntilAllOfItFits) {
+  uint64_t free_mib = 130;  // the floor is at 128
+  SpaceLedger space([&] { return free_mib << 20; }, 256 << 20);
+  space.Measure();
+  const auto engine =
+      NewBufferedEngine(NewMemoryEngine(), {.spill_bytes = 0, .space = &space});
+  const auto batch = engine->NewBatch();
+  batch->needs_room = true;
+  const auto fill = [&] {
+    batch->Clear();
+    for (int n = 0; n < 10; ++n) {
+      batch->Put(absl::StrCat(n), std::string(1 << 20, 'x'));
+    }
+  };
+  const auto set_free = [&](uint64_t mebibytes) {
+    free_mib = mebibytes;
+    space.Measure();
+  };
+  fill();
+  set_free(140);  // too late for the values that were left out
+  EXPECT_TRUE(absl::IsResourceExhausted(engine->Apply(batch.get())));
+  batch->Clear();
+  set_free(135);
+  EXPECT_TRUE(absl::IsResourceExhausted(engine->Apply(batch.get())));
+  set_free(140);
+  fill();
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  std::string value;
+  EXPECT_TRUE(engine->Get("9", &value).value_or(false));
 }
 
 }  // namespace
