@@ -67,10 +67,8 @@ set_source_files_properties(${assets} PROPERTIES COMPILE_OPTIONS -Wno-overlength
 target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_collection kv739_json kv739_server
   nlohmann_json::nlohmann_json)
 
-# The Redis front end.
-file(GLOB redis_sources CONFIGURE_DEPENDS frontend/redis/protocol/*.cc frontend/redis/engine/*.cc
-  frontend/redis/commands/*.cc frontend/redis/script/*.cc frontend/redis/queues/*.cc
-  frontend/redis/messages/*.cc frontend/redis/*.cc)
+# The Redis service and its front end.
+file(GLOB redis_sources CONFIGURE_DEPENDS redis/*.cc redis/*/*.cc frontend/redis/*.cc)
 kv739_library(kv739_redis ${redis_sources})
 kv739_unity(kv739_redis)
 kv739_no_exceptions(kv739_redis)

@@ -1,9 +1,8 @@
-// Passes Redis batches from the leaders of a server to its Redis listener,
+// Passes Redis batches from the leaders of a server to its Redis service,
 // which starts later and stops sooner than they do. Threads: any.
 #ifndef KV739_SERVER_REQUEST_BATCH_INBOX_H_
 #define KV739_SERVER_REQUEST_BATCH_INBOX_H_
 
-#include <functional>
 #include <mutex>
 #include <utility>
 
@@ -13,23 +12,27 @@ namespace kv739::server {
 
 class BatchInbox {
  public:
-  using Receiver = std::function<void(Operation)>;  // must not wait
+  class Receiver {
+   public:
+    virtual ~Receiver() = default;
+    virtual void Take(Operation batch) = 0;  // must not wait
+  };
 
   // After it returns, the previous one is not called. Null: there is none.
-  void SetReceiver(Receiver receiver) {
+  void SetReceiver(Receiver* receiver) {
     const std::lock_guard lock(mutex_);
-    receiver_ = std::move(receiver);
+    receiver_ = receiver;
   }
   // As HostOptions::take_redis_batch.
   bool Take(Operation* batch) {
     const std::lock_guard lock(mutex_);
-    if (receiver_) receiver_(std::move(*batch));
+    if (receiver_ != nullptr) receiver_->Take(std::move(*batch));
     return receiver_ != nullptr;
   }
 
  private:
   std::mutex mutex_;
-  Receiver receiver_;
+  Receiver* receiver_ = nullptr;
 };
 
 }  // namespace kv739::server

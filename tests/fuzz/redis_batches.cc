@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/engine/evaluation.h"
-#include "server/frontend/redis/engine/job_codec.h"
+#include "server/redis/commands/command.h"
+#include "server/redis/commands/job_codec.h"
+#include "server/redis/workspace/evaluation.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/server/redis/fake_backend.h"
 

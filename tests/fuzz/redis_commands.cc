@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/protocol/parser.h"
+#include "server/redis/protocol/parser.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace kv739::fuzz {

@@ -20,15 +20,8 @@ SimRedisListener::SimRedisListener(Workload* workload,
                                    redis::EngineOptions options)
     : workload_(*workload),
       client_(workload->DrawClient()),
-      services_{.backend = this,
-                .executor = &executor_,
-                .blocked = &blocked_,
-                .hand_overs = &hand_overs_,
-                .broker = &broker_,
-                .options =
-                    WithServerId(std::move(options), workload->random_.Next())},
-      executor_(this, /*pool=*/nullptr, services_.options, &services_),
-      broker_(this, services_.options) {
+      services_(this, /*pool=*/nullptr,
+                WithServerId(std::move(options), workload->random_.Next())) {
   services_.random = services_.options.server_id;
 }
 

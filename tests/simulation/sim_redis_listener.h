@@ -8,10 +8,8 @@
 #include <memory>
 #include <string>
 
-#include "server/frontend/redis/engine/executor.h"
-#include "server/frontend/redis/messages/broker.h"
-#include "server/frontend/redis/queues/hand_overs.h"
 #include "server/frontend/redis/session.h"
+#include "server/redis/service.h"
 #include "tests/simulation/world_workload.h"
 
 namespace kv739::world {
@@ -39,11 +37,7 @@ class SimRedisListener : public redis::Backend {
   Workload& workload_;
   SimClient* const client_;
   const server::Dispatcher dispatcher_{std::make_shared<server::Access>()};
-  redis::Services services_;
-  redis::Executor executor_;
-  redis::HandOvers hand_overs_{this, &executor_};
-  redis::BlockedClients blocked_{this};
-  redis::Broker broker_;
+  redis::Service services_;
 };
 
 // Its client receives each reply at once.

@@ -13,7 +13,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/frontend/redis/remote_batches.h"
+#include "server/redis/execution/remote_batches.h"
 #include "tests/simulation/sim_redis_listener.h"
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"

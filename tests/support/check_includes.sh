@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # check_includes.sh [--graph] [ROOT]: enforces the table of source directories in
-# docs/internals/design.md, which also explains its columns. Prints every line that
+# tests/support/includes.txt, which also explains its columns. Prints every line that
 # breaks a rule and exits with status 1, or with 2 if there is nothing to check.
 # --graph also prints which directory includes which, and how often.
 set -euo pipefail
@@ -10,7 +10,7 @@ if [[ ${1:-} == --graph ]]; then
   shift
 fi
 cd "${1:-.}"
-readonly TABLE=docs/internals/design.md
+readonly TABLE=tests/support/includes.txt
 
 mapfile -t sources < <(find proto raft kv server client -not -path '*/examples/*' \
   \( -name '*.h' -o -name '*.hpp' -o -name '*.cc' -o -name '*.c' \) 2>/dev/null | sort)
@@ -75,8 +75,7 @@ awk -v table="$TABLE" -v graph="$graph" '
   }
 
   FILENAME == table {
-    if (/^#/) inside = $0 == "## Source directories"
-    if (!inside || !/^\| `/) next
+    if (!/^\| `/) next
     split($0, cells, "|")
     count = split(cells[2], paths, "`")
     name[++rows] = paths[2]
@@ -104,6 +103,6 @@ awk -v table="$TABLE" -v graph="$graph" '
       for (j = 1; j <= rows; ++j) if ((i, j) in arrows) line = line " " name[j] " (" arrows[i, j] ")"
       printf "%-26s%s\n", name[i], line == "" ? " -" : line
     }
-    if (broken) printf "The rules are in %s, under \"Source directories\".\n", table
+    if (broken) printf "The rules are in %s.\n", table
     exit broken
   }' "$TABLE" "${sources[@]}"

@@ -5,9 +5,9 @@ set -euo pipefail
 support=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 tree=$(mktemp -d)
 trap 'rm -rf "$tree"' EXIT
-table=$tree/docs/internals/design.md
+table=$tree/tests/support/includes.txt
 mkdir -p "${table%/*}"
-cp "$support/../../docs/internals/design.md" "$table"
+cp "$support/includes.txt" "$table"
 
 fail() {
   printf '%s\n' "$1"
@@ -36,6 +36,8 @@ fails server/peer/a.cc '"server/host/host.h"'
 fails server/rpc/a.cc '"client/client.h"'
 fails server/rpc/a.cc '"lib739kv.h"'
 fails client/command/bench/a.cc '"client/command/shell.h"'
+fails server/redis/commands/a.cc '"server/redis/execution/executor.h"'
+fails server/redis/execution/a.cc '"server/frontend/redis/session.h"'
 passes raft/a.cc '"raft/b.h"'
 passes kv/format/a.cc '"kv/request/request.h"'
 passes server/host/a.cc '"server/peer/transport.h"'

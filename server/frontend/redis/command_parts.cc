@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/transaction.h"
-#include "server/frontend/redis/protocol/reply.h"
+#include "server/redis/protocol/reply.h"
 
 namespace kv739::redis {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "server/frontend/redis/protocol/arguments.h"
+#include "server/redis/protocol/arguments.h"
 
 namespace kv739::redis {
 

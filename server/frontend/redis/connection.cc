@@ -12,9 +12,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/engine/executor.h"
 #include "server/log/logging.h"
 #include "server/os/local_address.h"
+#include "server/redis/workspace/read_budget.h"
 
 namespace kv739::redis {
 namespace {
@@ -291,8 +291,7 @@ uint64_t Connection::AcknowledgedBytes() {
 }
 
 void Connection::Shared::ReportReplies() const {
-  services->executor->budget().SetRepliesFull(reply_bytes >
-                                              options.reply_memory / 2);
+  services->budget->SetRepliesFull(reply_bytes > options.reply_memory / 2);
 }
 
 bool Connection::LacksReplyMemory() const {
@@ -379,10 +378,9 @@ void Connection::CheckTime(absl::Duration now) {
 }
 
 void Connection::OnStall() {
-  const bool blocks_others =
-      output_.size() > kAllowanceBytes &&
-      (shared_->replies_full() ||
-       shared_->services->executor->budget().waits_for_replies());
+  const bool blocks_others = output_.size() > kAllowanceBytes &&
+                             (shared_->replies_full() ||
+                              shared_->services->budget->waits_for_replies());
   // In the second case, each side waits for the other to read.
   if (blocks_others || (IsFull() && !hung_up_ && !MayRead())) {
     return Drop("it does not read its replies; use smaller pipelines");

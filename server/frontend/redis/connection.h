@@ -21,9 +21,9 @@
 #include "kv/net/stream.h"
 #include "server/auth/host_trust.h"
 #include "server/frontend/redis/byte_queue.h"
-#include "server/frontend/redis/protocol/parser.h"
 #include "server/frontend/redis/session.h"
 #include "server/peer/poller.h"
+#include "server/redis/protocol/parser.h"
 
 namespace kv739::redis {
 

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
-#include "server/frontend/redis/engine/backend.h"
 #include "server/peer/poller.h"
+#include "server/redis/workspace/backend.h"
 
 namespace kv739::redis {
 

@@ -17,16 +17,11 @@
 #include "absl/random/random.h"
 #include "absl/strings/str_join.h"
 #include "server/base/notification.h"
-#include "server/frontend/redis/commands/scan_positions.h"
-#include "server/frontend/redis/commands/script_store.h"
 #include "server/frontend/redis/dispatcher_backend.h"
-#include "server/frontend/redis/engine/executor.h"
-#include "server/frontend/redis/messages/broker.h"
-#include "server/frontend/redis/queues/hand_overs.h"
-#include "server/frontend/redis/remote_batches.h"
 #include "server/log/logging.h"
 #include "server/os/open_files.h"
 #include "server/peer/tcp_options.h"
+#include "server/redis/service.h"
 
 namespace kv739::redis {
 namespace {
@@ -49,8 +44,7 @@ void SetClientOptions(int fd) {
 }
 
 EngineOptions CompleteEngineOptions(EngineOptions options,
-                                    const ScriptLimits& scripts,
-                                    Broker* broker) {
+                                    const ScriptLimits& scripts) {
   options.settings = absl::StrJoin(
       std::tuple(options.max_key_bytes, options.max_value_bytes,
                  options.max_command_bytes, options.holds_popped,
@@ -58,9 +52,6 @@ EngineOptions CompleteEngineOptions(EngineOptions options,
                  scripts.memory_bytes),
       " ");
   options.server_id = absl::Uniform<uint64_t>(absl::BitGen()) << 8;
-  options.count_receivers = [broker](absl::string_view channel) {
-    return broker->subscriptions().CountReceivers(channel);
-  };
   return options;
 }
 
@@ -94,7 +85,6 @@ class PollingListener final : public Listener, public Connection::Owner {
   void EndTurn();
   void WakeAll(absl::flat_hash_set<uint64_t>* ids);
   void ScheduleTimeCheck();
-  void Resubmit(server::Operation batch);
   void BeginStop();
   // A copy, because connections remove themselves when they close.
   std::vector<std::shared_ptr<Connection>> AllConnections() const;
@@ -104,19 +94,9 @@ class PollingListener final : public Listener, public Connection::Owner {
   const absl::Duration stop_time_;
   const std::shared_ptr<server::Poller> poller_ =
       std::make_shared<server::Poller>();
-  Services services_;
   DispatcherBackend backend_;
   std::unique_ptr<ScriptPool> pool_;
-  EngineOptions engine_;
-  Broker broker_;
-  Executor executor_;
-  BlockedClients blocked_{&backend_};
-  HandOvers hand_overs_{&backend_, &executor_};
-  RemoteBatches remote_{&services_, [this](server::Operation batch) {
-                          Resubmit(std::move(batch));
-                        }};
-  ScriptStore scripts_;
-  ScanPositions scan_positions_;
+  Service services_;
   std::array<char, 64 << 10> buffer_{};
   Connection::Shared shared_;
 
@@ -138,21 +118,11 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
       stop_time_(options.stop_time),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
-      engine_(CompleteEngineOptions(options.engine, options.scripts, &broker_)),
-      broker_(&backend_, engine_),
-      executor_(&backend_, pool_.get(), engine_, &services_),
-      scripts_(&backend_, pool_.get(), options.engine),
+      services_(&backend_, pool_.get(),
+                CompleteEngineOptions(options.engine, options.scripts)),
       shared_{options.connection, this, poller_.get(), &services_,
               absl::MakeSpan(buffer_)},
       sockets_(std::move(sockets)) {
-  services_.backend = &backend_;
-  services_.executor = &executor_;
-  services_.scripts = &scripts_;
-  services_.scan_positions = &scan_positions_;
-  services_.blocked = &blocked_;
-  services_.hand_overs = &hand_overs_;
-  services_.broker = &broker_;
-  services_.options = engine_;
   services_.random = absl::Uniform<uint64_t>(absl::BitGen());
   services_.allow_flush = options.allow_flush;
   services_.port = options.port;
@@ -164,15 +134,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   Listen();
   poller_->SetTurnEnd([this] { EndTurn(); });
   poller_->Start();
-  inbox_->SetReceiver(
-      [this](server::Operation batch) { remote_.Take(std::move(batch)); });
-}
-
-// Its sender has been checked.
-void PollingListener::Resubmit(server::Operation batch) {
-  const server::Sender sender{.free = true,
-                              .in_sessions = batch.session_caller};
-  backend_.SubmitHere(sender, std::move(batch), engine_.timeout);
+  inbox_->SetReceiver(&services_.remote_batches());
 }
 
 PollingListener::~PollingListener() {
@@ -277,8 +239,7 @@ void PollingListener::EndTurn() {
   if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);
   shared_.ReportReplies();
   if (!shared_.replies_full()) WakeAll(&shared_.await_reply_memory);
-  if (stopping_ && connections_.empty() && hand_overs_.idle() && remote_.idle())
-    drained_.Notify();
+  if (stopping_ && connections_.empty() && services_.idle()) drained_.Notify();
   // They continue in the next turn, after the other sockets.
   if (!scheduled_.empty()) poller_->Post([] {});
 }

@@ -9,8 +9,8 @@
 
 #include "absl/algorithm/container.h"
 #include "kv/request/transaction.h"
-#include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/engine/job.h"
+#include "server/redis/commands/command.h"
+#include "server/redis/workspace/job.h"
 
 namespace kv739::redis {
 

@@ -6,11 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "raft/planted.h"
-#include "server/frontend/redis/commands/permissions.h"
-#include "server/frontend/redis/commands/sha1.h"
-#include "server/frontend/redis/engine/executor.h"
-#include "server/frontend/redis/engine/key_context.h"
-#include "server/frontend/redis/queues/hand_overs.h"
+#include "server/redis/commands/permissions.h"
+#include "server/redis/commands/sha1.h"
+#include "server/redis/execution/executor.h"
+#include "server/redis/execution/hand_overs.h"
+#include "server/redis/workspace/key_context.h"
 
 namespace kv739::redis {
 

@@ -17,18 +17,18 @@
 
 #include "kv/request/unknown_write.h"
 #include "server/frontend/redis/command_parts.h"
-#include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/commands/script_store.h"
-#include "server/frontend/redis/commands/services.h"
-#include "server/frontend/redis/engine/job.h"
-#include "server/frontend/redis/messages/subscriptions.h"
 #include "server/frontend/redis/multi_state.h"
-#include "server/frontend/redis/protocol/arguments.h"
-#include "server/frontend/redis/queues/blocked_clients.h"
+#include "server/redis/commands/command.h"
+#include "server/redis/commands/script_store.h"
+#include "server/redis/commands/services.h"
+#include "server/redis/messages/subscriptions.h"
+#include "server/redis/protocol/arguments.h"
+#include "server/redis/queues/blocked_clients.h"
+#include "server/redis/workspace/job_owner.h"
 
 namespace kv739::redis {
 
-class Session final : public JobOwner,
+class Session final : public LocalOwner,
                       private Subscriber,
                       public std::enable_shared_from_this<Session> {
  public:

@@ -3,9 +3,9 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "server/frontend/redis/engine/key_context.h"
-#include "server/frontend/redis/queues/hand_overs.h"
 #include "server/frontend/redis/session.h"
+#include "server/redis/execution/hand_overs.h"
+#include "server/redis/workspace/key_context.h"
 
 namespace kv739::redis {
 

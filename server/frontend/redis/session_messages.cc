@@ -4,8 +4,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/messages/broker.h"
 #include "server/frontend/redis/session.h"
+#include "server/redis/messages/broker.h"
 
 namespace kv739::redis {
 namespace {

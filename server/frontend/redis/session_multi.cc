@@ -3,10 +3,10 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/commands/subcommand.h"
-#include "server/frontend/redis/engine/key_context.h"
-#include "server/frontend/redis/engine/requests.h"
 #include "server/frontend/redis/session.h"
+#include "server/redis/commands/subcommand.h"
+#include "server/redis/execution/requests.h"
+#include "server/redis/workspace/key_context.h"
 
 namespace kv739::redis {
 

@@ -66,7 +66,7 @@ kv739_tests(gateway_tests
 
 file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)
 kv739_tests(redis_tests TESTS ${redis_tests} PREFIX redis_
-  COVERS server/frontend/redis/
+  COVERS server/redis/ server/frontend/redis/
   LIBS kv739_redis kv739_memory_engine kv739_test_certificates LABELS unit threads)
 
 # The write-ahead log.

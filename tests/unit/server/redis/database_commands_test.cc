@@ -98,7 +98,7 @@ TEST_F(DatabaseCommandsTest, ScanReturnsEachKeyOnceAndFilters) {
 
 TEST_F(DatabaseCommandsTest, KeysDrawsOnTheBudgetOfReads) {
   const Keys keys = Fill("k", 3000);
-  ReadBudget& budget = executor_.budget();
+  ReadBudget& budget = *services_.budget;
   std::array<ReadBudget::Reservation, 5> others;
   for (auto& other : others) {
     ASSERT_TRUE(budget.TryReserve(&other, EngineOptions().read_memory / 4));

@@ -20,7 +20,7 @@
 #include "kv/mutation.h"
 #include "kv/request/transaction.h"
 #include "kv/transaction/evaluation.h"
-#include "server/frontend/redis/engine/backend.h"
+#include "server/redis/workspace/backend.h"
 
 namespace kv739::redis {
 

@@ -22,14 +22,14 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/commands/sha1.h"
-#include "server/frontend/redis/engine/script_batch.h"
-#include "server/frontend/redis/script/confinement.h"
-#include "server/frontend/redis/script/interpreter.h"
-#include "server/frontend/redis/script/process_runner.h"
-#include "server/frontend/redis/script/reply_reader.h"
-#include "server/frontend/redis/script/script_pool.h"
+#include "server/redis/commands/command.h"
+#include "server/redis/commands/sha1.h"
+#include "server/redis/script/confinement.h"
+#include "server/redis/script/interpreter.h"
+#include "server/redis/script/process_runner.h"
+#include "server/redis/script/reply_reader.h"
+#include "server/redis/script/script_batch.h"
+#include "server/redis/script/script_pool.h"
 
 namespace kv739::redis {
 namespace {

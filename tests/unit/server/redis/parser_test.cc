@@ -1,4 +1,4 @@
-#include "server/frontend/redis/protocol/parser.h"
+#include "server/redis/protocol/parser.h"
 
 #include <gtest/gtest.h>
 

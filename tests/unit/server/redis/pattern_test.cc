@@ -1,4 +1,4 @@
-#include "server/frontend/redis/commands/pattern.h"
+#include "server/redis/protocol/pattern.h"
 
 #include <gtest/gtest.h>
 

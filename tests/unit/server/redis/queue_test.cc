@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "server/frontend/redis/engine/script_messages.h"
+#include "server/redis/script/script_messages.h"
 #include "tests/unit/server/redis/session_fixture.h"
 
 namespace kv739::redis {

@@ -1,5 +1,5 @@
 // SCRIPT, and how two servers share scripts.
-#include "server/frontend/redis/commands/script_store.h"
+#include "server/redis/commands/script_store.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "kv/store/space_ledger.h"
-#include "server/frontend/redis/commands/sha1.h"
+#include "server/redis/commands/sha1.h"
 #include "tests/support/certificates.h"
 #include "tests/unit/server/redis/session_fixture.h"
 

@@ -15,12 +15,9 @@
 
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "server/frontend/redis/commands/scan_positions.h"
-#include "server/frontend/redis/engine/executor.h"
-#include "server/frontend/redis/engine/script_pass.h"
-#include "server/frontend/redis/messages/broker.h"
-#include "server/frontend/redis/queues/hand_overs.h"
 #include "server/frontend/redis/session.h"
+#include "server/redis/script/script_pass.h"
+#include "server/redis/service.h"
 #include "tests/unit/server/redis/fake_backend.h"
 
 namespace kv739::redis {
@@ -39,7 +36,7 @@ class FakeScripts : public ScriptPool,
   absl::Status Evaluate(absl::string_view request, Handler handler) override {
     std::string answer;
     bool failed = false;
-    EXPECT_TRUE(ScriptPass::Serve(
+    EXPECT_TRUE(ServeScriptPass(
         request, this,
         [&](ScriptMessageKind kind,
             absl::string_view payload) -> absl::string_view {
@@ -129,33 +126,13 @@ class TestConnection : public Session::Output {
 // A listener without sockets.
 struct TestServer {
   explicit TestServer(FakeBackend* backend, const EngineOptions& options = {})
-      : pool(backend),
-        executor(backend, &pool, options, &services),
-        scripts(backend, &pool, {}),
-        blocked(backend),
-        hand_overs(backend, &executor),
-        broker(backend, options) {
-    services.backend = backend;
-    services.options = options;
-    services.executor = &executor;
-    services.scripts = &scripts;
-    services.blocked = &blocked;
-    services.hand_overs = &hand_overs;
-    services.broker = &broker;
-    services.scan_positions = &positions;
-  }
+      : pool(backend), services(backend, &pool, options) {}
   std::unique_ptr<TestConnection> Connect(server::Caller caller = nullptr) {
     return std::make_unique<TestConnection>(&services, std::move(caller));
   }
 
   FakeScripts pool;
-  Executor executor;
-  ScriptStore scripts;
-  BlockedClients blocked;
-  HandOvers hand_overs;
-  Broker broker;
-  ScanPositions positions;
-  Services services;
+  Service services;
 };
 
 class SessionFixture : public ::testing::Test {

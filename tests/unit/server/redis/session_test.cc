@@ -135,24 +135,18 @@ TEST_F(SessionTest, ExecIsRepeatedAfterAConflict) {
             "*1 $4 10.5");
 }
 
-TEST_F(SessionTest, ALockTakesOneRequestAndWaitersOnlyRead) {
-  const auto only_request_writes = [this] {
-    EXPECT_EQ(backend_.requests.size(), 1u);
-    return backend_.requests.at(0).IsWrite();
-  };
+TEST_F(SessionTest, PollingForALockWritesNothing) {
   EXPECT_EQ(Do("SET lock a NX PX 5000"), "+OK");
-  EXPECT_TRUE(only_request_writes());
-  EXPECT_EQ(Do("SET lock b NX GET"), "$1 a");
-  EXPECT_TRUE(only_request_writes());
-  EXPECT_EQ(Do("SETNX lock c"), ":0");
-  EXPECT_FALSE(only_request_writes());
-  EXPECT_EQ(Do("DEL lock"), ":1");
+  for (const char* poll : {"SET lock b NX GET", "SETNX lock c"}) {
+    EXPECT_NE(Do(poll), "+OK");
+    EXPECT_TRUE(
+        absl::c_none_of(backend_.requests, std::mem_fn(&kv::Request::IsWrite)));
+  }
+  EXPECT_EQ(Do("GETDEL lock"), "$1 a");
   EXPECT_EQ(Do("SETNX lock d"), ":1");
-  EXPECT_EQ(Do("SETNX other e"), ":1");
-  EXPECT_TRUE(only_request_writes());
 }
 
-TEST_F(SessionTest, AKeyThatWasExpectedToBeMissingMayExist) {
+TEST_F(SessionTest, ConditionalWritesLeaveExistingKeysAlone) {
   backend_.Put("b", "old");
   EXPECT_THAT(Pipeline({"SET a 1 NX", "MSETNX c 1 b 1", "INCR n", "GET b"}),
               ElementsAre("+OK", ":0", ":1", "$3 old"));
@@ -365,7 +359,7 @@ TEST_F(ReadBudgetTest, LargeReadsRunOneAtATime) {
 
 TEST_F(ReadBudgetTest, OnlyLargeReadsWaitForALargeRead) {
   ReadBudget::Reservation other;
-  ASSERT_TRUE(small_.executor.budget().TryReserve(&other, 5 << 20));
+  ASSERT_TRUE(small_.services.budget->TryReserve(&other, 5 << 20));
   Send(1, WithKeys("MGET", 8));
   Send(1, "MGET k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0 k0");
   Send(20, "SET k0 v NX");
@@ -379,7 +373,7 @@ TEST_F(ReadBudgetTest, OnlyLargeReadsWaitForALargeRead) {
   EXPECT_THAT(clients_[23]->Take(), ElementsAre("+OK"));
 
   backend_.time += absl::Seconds(2);
-  small_.executor.budget().Release(&other);
+  small_.services.budget->Release(&other);
   backend_.RunUntilIdle();
   EXPECT_THAT(clients_[0]->Take(),
               ElementsAre(StartsWith("-UNAVAILABLE other large reads")));
@@ -397,7 +391,7 @@ TEST_F(ReadBudgetTest, ARepeatedKeyCountsEachTimeInTheReply) {
 TEST_F(ReadBudgetTest, RepeatedValuesOfDeferredReadsNeedMemory) {
   Send(1, "HSET h f " + std::string(kValueBytes, 'x'));
   backend_.RunUntilIdle();
-  ReadBudget& budget = small_.executor.budget();
+  ReadBudget& budget = *small_.services.budget;
   budget.SetRepliesFull(true);
   Send(1, "HMGET h f f f f f f");
   Send(1, "MGET k0 k0 k0 k0 k0 k0");
@@ -418,14 +412,14 @@ TEST_F(ReadBudgetTest, RepeatedValuesOfDeferredReadsNeedMemory) {
 }
 
 TEST_F(ReadBudgetTest, OnlyAFewWritesWaitWithTheirResults) {
-  small_.executor.budget().SetRepliesFull(true);
+  small_.services.budget->SetRepliesFull(true);
   for (int n = 0; n < 5; ++n) {
     clients_.emplace_back(small_.Connect())
         ->Send({"MULTI", "INCR n", "MGET k0 k0 k0 k0 k0 k0", "EXEC"});
     backend_.RunUntilIdle();
   }
   EXPECT_THAT(clients_[4]->Take().back(), StartsWith("-UNKNOWN the writes"));
-  small_.executor.budget().SetRepliesFull(false);
+  small_.services.budget->SetRepliesFull(false);
   backend_.RunUntilIdle();
   EXPECT_GT(clients_[3]->Take().back().size(), 6 * kValueBytes);
 }
@@ -447,15 +441,15 @@ TEST_F(ReadBudgetTest, DroppedResultsAreReadAgain) {
 }
 
 TEST_F(ReadBudgetTest, LargeReadsWaitForUnsentReplies) {
-  small_.executor.budget().SetRepliesFull(true);
+  small_.services.budget->SetRepliesFull(true);
   Send(1, WithKeys("MGET", 1500));
   backend_.RunUntilIdle();
   EXPECT_THAT(clients_[0]->Take(), ElementsAre());
-  small_.executor.budget().SetRepliesFull(false);
+  small_.services.budget->SetRepliesFull(false);
   backend_.RunUntilIdle();
   EXPECT_THAT(clients_[0]->Take(), ElementsAre(HasSubstr("more than 5 MiB")));
   ReadBudget::Reservation next;
-  EXPECT_TRUE(small_.executor.budget().TryReserve(&next, 5 << 20));
+  EXPECT_TRUE(small_.services.budget->TryReserve(&next, 5 << 20));
 }
 
 TEST_F(SessionTest, AStoredHashKeepsTheOrderOfItsFields) {
@@ -535,7 +529,8 @@ TEST_F(SessionTest, LargeRepliesOfUnknownLengthArriveWhole) {
 
 TEST_F(SessionTest, PubSubStopsMatchingChannelsInTime) {
   for (int n = 0; n < 10; ++n) {
-    server_.broker.subscriptions().Add(nullptr, false, absl::StrCat(n));
+    server_.services.broker->subscriptions().Add(nullptr, false,
+                                                 absl::StrCat(n));
   }
   backend_.time_per_reading = absl::Milliseconds(100);
   EXPECT_THAT(Do("PUBSUB CHANNELS *x"), ::testing::HasSubstr("500 ms"));

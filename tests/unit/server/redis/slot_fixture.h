@@ -17,12 +17,9 @@
 
 #include "absl/strings/match.h"
 #include "kv/request/transaction.h"
-#include "server/frontend/redis/commands/command.h"
-#include "server/frontend/redis/commands/scan_positions.h"
-#include "server/frontend/redis/commands/services.h"
-#include "server/frontend/redis/engine/executor.h"
-#include "server/frontend/redis/messages/broker.h"
-#include "server/frontend/redis/queues/blocked_clients.h"
+#include "server/redis/commands/command.h"
+#include "server/redis/commands/services.h"
+#include "server/redis/service.h"
 
 namespace kv739::redis {
 
@@ -137,14 +134,7 @@ class SlotBackend : public Backend {
 
 class SlotFixture : public ::testing::Test {
  protected:
-  SlotFixture() {
-    services_.backend = &backend_;
-    services_.executor = &executor_;
-    services_.blocked = &blocked_;
-    services_.broker = &broker_;
-    services_.scan_positions = &positions_;
-    Connect(1, nullptr, &client_);
-  }
+  SlotFixture() { Connect(1, nullptr, &client_); }
 
   void Connect(uint64_t id, server::Caller caller, ClientState* client) {
     auto identity = std::make_shared<Identity>();
@@ -179,11 +169,8 @@ class SlotFixture : public ::testing::Test {
   }
 
   SlotBackend backend_;
-  Executor executor_{&backend_, /*pool=*/nullptr, {}, &services_};
-  BlockedClients blocked_{&backend_};
-  Broker broker_{&backend_, {}};
-  ScanPositions positions_;
-  Services services_;
+  Service services_{&backend_, /*pool=*/nullptr, {}};
+  ScanPositions& positions_ = *services_.scan_positions;
   ClientState client_;
 };
 

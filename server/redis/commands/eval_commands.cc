@@ -1,0 +1,136 @@
+// EVAL and its variants, and the commands that a script calls. The session has
+// already found the script, and checked the number of keys.
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/redis/commands/command.h"
+#include "server/redis/commands/permissions.h"
+#include "server/redis/workspace/evaluation.h"
+#include "server/redis/workspace/key_context.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr size_t kFirstScriptKey = 3;
+
+// The error, or empty.
+std::string CheckScriptCall(const KeyContext& eval, const Command* command,
+                            const Arguments& arguments) {
+  if (command == nullptr) {
+    eval.pass().unknown_command = Excerpt(arguments[0]);
+    return absl::StrCat("ERR Unknown Redis command called from script: '",
+                        Excerpt(arguments[0]), "'");
+  }
+  if (!command->TakesArguments(arguments.size())) {
+    return "ERR Wrong number of args calling Redis command from script";
+  }
+  if ((command->on_keys == nullptr && !ListsKeys(*command)) ||
+      command->Has(Command::kScript | Command::kScriptBySha)) {
+    return absl::StrCat("ERR This Redis command is not allowed from script: '",
+                        command->name, "'");
+  }
+  if (command->Has(Command::kWrite) && !eval.call().may_write) {
+    return "ERR Write commands are not allowed from read-only scripts.";
+  }
+  if (eval.keys().ExceedsLimits())
+    return TooLargeForTransaction(*eval.pass().options);
+  const Identity& identity = eval.identity();
+  if (identity.sender.free && identity.write_denial.empty()) return "";
+  return CheckKeyPermissions(*command, eval.call().database, arguments,
+                             [&](absl::string_view key, bool writes) {
+                               return eval.pass().CheckPermission(identity, key,
+                                                                  writes);
+                             });
+}
+
+std::string RunScriptCall(KeyContext& eval, Arguments arguments,
+                          Protocol protocol) {
+  const Command* const command = FindCommand(arguments[0]);
+  const std::string error = CheckScriptCall(eval, command, arguments);
+  if (!error.empty()) return EncodeError(error);
+  if (command->on_keys == nullptr) {
+    return eval.pass().scripts->ListKeys(std::move(arguments),
+                                         eval.call().database);
+  }
+  const Call call = command->CallWith(std::move(arguments),
+                                      eval.call().database, eval.Random());
+  Reply reply(protocol);
+  KeyContext context(&eval.pass(), &eval.identity(), &call, &reply);
+  // One read for all keys of a command. MSET needs none.
+  if (command->keys.step == 1 && command->keys.last != command->keys.first &&
+      command->Has(Command::kRead | Command::kWrite)) {
+    command->ForEachKey(context.size(), [&context](size_t n) {
+      context.keys().Prefetch(context.Key(n));
+    });
+  }
+  context.Run();
+  // Its run will be discarded, and must not see an invented value.
+  if (!eval.keys().missing().empty() || !eval.pass().abort.empty()) {
+    return EncodeError("ERR the script was interrupted");
+  }
+  return reply.Take();
+}
+
+void PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
+  const server::Caller& caller = c.identity().sender.requester.caller;
+  for (size_t n = first; n < first + count; ++n) {
+    const std::string key = c.Key(n);
+    // Only a call with this key is denied.
+    if (caller == nullptr || caller->May(Role::kReader, key)) {
+      c.keys().Prefetch(key);
+    }
+  }
+}
+
+void RunEval(KeyContext& c) {
+  const auto words =
+      absl::MakeConstSpan(c.call().arguments).subspan(kFirstScriptKey);
+  const int64_t count = ParseInteger(c[2]).value_or(0);
+  Pass& pass = c.pass();
+  PrefetchScriptKeys(c, kFirstScriptKey, count);
+  if (pass.scripts == nullptr || !c.keys().AwaitPages()) {
+    pass.needs_runner = true;
+    return;
+  }
+  const absl::StatusOr<std::string> reply = pass.scripts->Run(
+      *c.call().script, words.first(count), words.subspan(count),
+      c.reply().protocol(), c.call().seed,
+      [&c](Arguments arguments, Protocol protocol) {
+        return RunScriptCall(c, std::move(arguments), protocol);
+      });
+  if (reply.ok()) return c.reply().Encoded(*reply);
+  pass.abort = std::string(reply.status().message());
+}
+
+}  // namespace
+
+bool ListsKeys(const Command& command) {
+  const absl::string_view name = command.name;
+  return name == "keys" || name == "scan";
+}
+
+absl::string_view CheckScriptKeyCount(const Arguments& arguments) {
+  const std::optional<int64_t> count = ParseInteger(arguments[2]);
+  if (!count) return kNotAnInteger;
+  if (*count < 0) return "ERR Number of keys can't be negative";
+  if (static_cast<size_t>(*count) > arguments.size() - kFirstScriptKey) {
+    return "ERR Number of keys can't be greater than number of args";
+  }
+  return "";
+}
+
+absl::Span<const Command> EvalCommands() {
+  using enum Command::Flag;
+  static constexpr Command kRows[] = {
+      {"eval", -3, kScript | kWrite, {}, RunEval},
+      {"evalsha", -3, kScriptBySha | kWrite, {}, RunEval},
+      {"eval_ro", -3, kScript | kRead, {}, RunEval},
+      {"evalsha_ro", -3, kScriptBySha | kRead, {}, RunEval},
+  };
+  return kRows;
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,213 @@
+// Commands on a range of a sorted set: by rank, by score or by member.
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "server/redis/commands/collection_commands.h"
+#include "server/redis/commands/command.h"
+
+namespace kv739::redis {
+namespace {
+
+enum class By : uint8_t { kRank, kScore, kMember };
+
+// One end of a range by score or by member.
+struct RangeEnd {
+  bool exclusive = false;
+  double score = 0;
+  absl::string_view member;
+  char extreme = 0;  // '-' or '+' instead of a member
+
+  static std::optional<RangeEnd> Parse(By by, absl::string_view text) {
+    RangeEnd end{.exclusive = absl::ConsumePrefix(&text, "(")};
+    if (by == By::kScore) {
+      const std::optional<double> score =
+          text.empty() ? 0 : kv::ParseScore(text);
+      end.score = score.value_or(0);
+      return score ? std::optional(end) : std::nullopt;
+    }
+    if (!end.exclusive && (text == "-" || text == "+")) {
+      end.extreme = text[0];
+    } else if (!end.exclusive && !absl::ConsumePrefix(&text, "[")) {
+      return std::nullopt;
+    }
+    end.member = text;
+    return end;
+  }
+
+  // The rank at which the range begins or ends. Ranges by member assume that
+  // all scores are equal.
+  uint64_t RankIn(Collection& set, By by, bool is_max) const {
+    const bool upper = is_max != exclusive;
+    if (by == By::kScore) return kv::RankOfScore(set, score, upper);
+    if (extreme != 0) return extreme == '-' ? 0 : set.size();
+    return kv::RankOfScored(
+        set, kv::ScoreOfValue(set.OrderAt(0, Collection::kByScore)), member,
+        upper);
+  }
+};
+
+// The range is in arguments 2 and 3. Null after replying with an error.
+Collection* OpenSortedRange(KeyContext& c, By by, bool reverse,
+                            Collection::Span* span) {
+  int64_t start = 0;
+  int64_t stop = 0;
+  std::optional<RangeEnd> min;
+  std::optional<RangeEnd> max;
+  if (by == By::kRank) {
+    if (!c.ReadInteger(2, &start) || !c.ReadInteger(3, &stop)) return nullptr;
+  } else {
+    min = RangeEnd::Parse(by, c[reverse ? 3 : 2]);
+    max = RangeEnd::Parse(by, c[reverse ? 2 : 3]);
+    if (!min || !max) {
+      c.reply().Error(by == By::kScore
+                          ? "ERR min or max is not a float"
+                          : "ERR min or max not valid string range item");
+      return nullptr;
+    }
+  }
+  Collection* const set = c.Open(1, ValueType::kSortedSet);
+  if (set == nullptr) return nullptr;
+  if (min && max) {
+    span->first = min->RankIn(*set, by, /*is_max=*/false);
+    span->count =
+        std::max(max->RankIn(*set, by, /*is_max=*/true), span->first) -
+        span->first;
+  } else {
+    *span = SpanOfIndexes(start, stop, set->size());
+    if (reverse) span->first = set->size() - span->first - span->count;
+  }
+  span->reverse = reverse;
+  return set;
+}
+
+struct RangeOptions {
+  By by = By::kRank;
+  bool reverse = false;
+  bool with_scores = false;
+  int64_t offset = 0;
+  int64_t limit = -1;
+};
+
+// Only ZRANGE is `general`.
+bool ReadRangeOptions(const KeyContext& c, bool general, RangeOptions* out) {
+  for (size_t n = 4; n < c.size(); ++n) {
+    if (c.Is(n, "withscores")) {
+      out->with_scores = true;
+    } else if (c.Is(n, "limit") && n + 2 < c.size()) {
+      if (!c.ReadInteger(n + 1, &out->offset) ||
+          !c.ReadInteger(n + 2, &out->limit)) {
+        return false;
+      }
+      n += 2;
+    } else if (general && !out->reverse && c.Is(n, "rev")) {
+      out->reverse = true;
+    } else if (general && out->by == By::kRank &&
+               (c.Is(n, "byscore") || c.Is(n, "bylex"))) {
+      out->by = c.Is(n, "bylex") ? By::kMember : By::kScore;
+    } else {
+      return c.Fail(kSyntaxError);
+    }
+  }
+  if (out->by == By::kRank && out->limit != -1) {
+    return c.Fail(
+        "ERR syntax error, LIMIT is only supported in combination with either "
+        "BYSCORE or BYLEX");
+  }
+  return out->by != By::kMember || !out->with_scores ||
+         c.Fail(
+             "ERR syntax error, WITHSCORES not supported in combination with "
+             "BYLEX");
+}
+
+template <By kBy, bool kReverse>
+void RunZRange(KeyContext& c) {
+  RangeOptions options{kBy, kReverse};
+  Collection::Span span;
+  if (!ReadRangeOptions(c, kBy == By::kRank && !kReverse, &options)) return;
+  Collection* const set =
+      OpenSortedRange(c, options.by, options.reverse, &span);
+  if (set == nullptr) return;
+  if (options.by != By::kRank) {
+    // Negative numbers are larger than any range.
+    const uint64_t skipped = std::min<uint64_t>(options.offset, span.count);
+    const uint64_t count =
+        std::min<uint64_t>(options.limit, span.count - skipped);
+    span.first += span.reverse ? span.count - skipped - count : skipped;
+    span.count = count;
+  }
+  Reply& reply = c.reply();
+  const bool in_pairs = options.with_scores && reply.IsResp3();
+  reply.Array(span.count * (options.with_scores && !in_pairs ? 2 : 1));
+  kv::VisitByScore(*set, span, [&](absl::string_view member, double score) {
+    if (in_pairs) reply.Array(2);
+    reply.Bulk(member);
+    if (options.with_scores) reply.Double(kv::FormatScore(score));
+    return !reply.overflowed();
+  });
+}
+
+template <By kBy>
+void RunZCount(KeyContext& c) {
+  Collection::Span span;
+  if (OpenSortedRange(c, kBy, false, &span) != nullptr)
+    c.reply().Count(span.count);
+}
+
+template <By kBy>
+void RunZRemRange(KeyContext& c) {
+  Collection::Span span;
+  Collection* const set = OpenSortedRange(c, kBy, false, &span);
+  if (set == nullptr) return;
+  const uint64_t all = span.count;
+  if (all == set->size()) {
+    c.keys().Delete(c.Key(1));
+    return c.reply().Count(c.removed_before() + all);
+  }
+  span.count = c.PartOfRemoval(*set, {Collection::kByScore, span.first, all});
+  std::vector<std::string> members;
+  kv::VisitByScore(*set, span, [&members](absl::string_view member, double) {
+    members.emplace_back(member);
+    return true;
+  });
+  set->Erase(Collection::kByScore, span.first, span.count);
+  for (const std::string& member : members) kv::EraseMember(*set, member);
+  if (span.count == all) return c.reply().Count(c.removed_before() + all);
+  Arguments rest = c.call().arguments;
+  // The set may change meanwhile, so an index keeps the end that it counts
+  // from.
+  int64_t start = 0;
+  int64_t stop = 0;
+  if (kBy == By::kRank && c.ReadInteger(2, &start) && c.ReadInteger(3, &stop)) {
+    const auto removed = static_cast<int64_t>(span.count);
+    if (start < 0) rest[2] = absl::StrCat(start + removed);
+    if (stop >= 0) rest[3] = absl::StrCat(stop - removed);
+  }
+  c.ContinueRemoval(std::move(rest), span.count);
+}
+
+}  // namespace
+
+absl::Span<const Command> SortedRangeCommands() {
+  using enum Command::Flag;
+  constexpr uint16_t kErases = kWrite | kRemoves;
+  static constexpr Command kRows[] = {
+      {"zrange", -4, kRead, kOneKey, RunZRange<By::kRank, false>},
+      {"zrevrange", -4, kRead, kOneKey, RunZRange<By::kRank, true>},
+      {"zrangebyscore", -4, kRead, kOneKey, RunZRange<By::kScore, false>},
+      {"zrevrangebyscore", -4, kRead, kOneKey, RunZRange<By::kScore, true>},
+      {"zrangebylex", -4, kRead, kOneKey, RunZRange<By::kMember, false>},
+      {"zrevrangebylex", -4, kRead, kOneKey, RunZRange<By::kMember, true>},
+      {"zcount", 4, kRead, kOneKey, RunZCount<By::kScore>},
+      {"zlexcount", 4, kRead, kOneKey, RunZCount<By::kMember>},
+      {"zremrangebyrank", 4, kErases, kOneKey, RunZRemRange<By::kRank>},
+      {"zremrangebyscore", 4, kErases, kOneKey, RunZRemRange<By::kScore>},
+      {"zremrangebylex", 4, kErases, kOneKey, RunZRemRange<By::kMember>},
+  };
+  return kRows;
+}
+
+}  // namespace kv739::redis

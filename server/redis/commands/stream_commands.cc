@@ -1,0 +1,362 @@
+// Commands on streams, without consumer groups.
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "server/redis/commands/collection_commands.h"
+#include "server/redis/commands/command.h"
+
+namespace kv739::redis {
+namespace {
+
+using kv::StreamId;
+
+constexpr StreamId kLastStreamId = {UINT64_MAX, UINT64_MAX};
+constexpr absl::string_view kInvalidStreamId =
+    "ERR Invalid stream ID specified as stream command argument";
+// With ~, Redis removes whole nodes of this size, and at most 100 of them.
+constexpr uint64_t kEntriesOfNode = 100;
+
+bool ReadStreamId(const KeyContext& c, absl::string_view text, StreamId* id,
+                  uint64_t if_no_sequence = 0) {
+  const std::optional<StreamId> parsed = StreamId::Parse(text, if_no_sequence);
+  *id = parsed.value_or(StreamId());
+  return parsed || c.Fail(kInvalidStreamId);
+}
+
+StreamId IdAfter(StreamId id) {
+  return id.sequence == UINT64_MAX ? StreamId{id.ms + 1, 0}
+                                   : StreamId{id.ms, id.sequence + 1};
+}
+
+// The options of XADD and XTRIM.
+struct Trim {
+  std::optional<uint64_t> length;
+  std::optional<StreamId> lowest;
+  bool approximate = false;
+  std::optional<int64_t> limit;
+  bool creates = true;
+  size_t end = 2;  // the first argument after them
+
+  bool ReadThreshold(const KeyContext& c) {
+    if (length || lowest) {
+      return c.Fail(
+          "ERR syntax error, MAXLEN and MINID options at the same time are not "
+          "compatible");
+    }
+    const bool by_id = c.Is(end, "minid");
+    if (end + 2 < c.size() && (c[end + 1] == "~" || c[end + 1] == "=")) {
+      approximate = c[++end] == "~";
+    }
+    if (by_id) return ReadStreamId(c, c[++end], &lowest.emplace());
+    int64_t most = 0;
+    if (!c.ReadInteger(++end, &most)) return false;
+    length = most;
+    return most >= 0 || c.Fail("ERR The MAXLEN argument must be >= 0.");
+  }
+
+  bool Read(const KeyContext& c, bool of_add) {
+    for (; end < c.size(); ++end) {
+      const bool has_value = end + 1 < c.size();
+      if (has_value && (c.Is(end, "maxlen") || c.Is(end, "minid"))) {
+        if (!ReadThreshold(c)) return false;
+      } else if (has_value && c.Is(end, "limit")) {
+        if (!c.ReadInteger(++end, &limit.emplace())) return false;
+        if (*limit < 0) return c.Fail("ERR The LIMIT argument must be >= 0.");
+      } else if (!of_add) {
+        return c.Fail(kSyntaxError);
+      } else if (c.Is(end, "nomkstream")) {
+        creates = false;
+      } else {
+        break;
+      }
+    }
+    return true;
+  }
+
+  bool Check(const KeyContext& c, bool of_add) const {
+    const bool trims = length || lowest;
+    if (limit.value_or(0) != 0 && !trims) {
+      return c.Fail(
+          "ERR syntax error, LIMIT cannot be used without specifying a "
+          "trimming strategy");
+    }
+    if (!of_add && !trims) {
+      return c.Fail(
+          "ERR syntax error, XTRIM must be called with a trimming strategy");
+    }
+    return !limit || approximate ||
+           c.Fail(
+               "ERR syntax error, LIMIT cannot be used without the special ~ "
+               "option");
+  }
+
+  // How many entries it removes.
+  uint64_t Excess(Collection& stream) const {
+    uint64_t excess = 0;
+    if (length) excess = stream.size() - std::min(*length, stream.size());
+    if (lowest) excess = stream.LowerBound(Collection::kMain, lowest->Order());
+    if (!approximate) return excess;
+    const uint64_t most = limit.value_or(100 * kEntriesOfNode);
+    if (most != 0) excess = std::min(excess, most);
+    if (excess == stream.size()) return excess;
+    return stream.CountErasable({.count = excess - excess % kEntriesOfNode});
+  }
+};
+
+void EraseOldest(Collection& stream, uint64_t count) {
+  if (count == 0) return;
+  count == stream.size() ? stream.Clear()
+                         : stream.Erase(Collection::kMain, 0, count);
+}
+
+// False if `count` takes several parts: then it has removed the first, and the
+// command will run again.
+bool FitsOnePart(KeyContext& c, Collection& stream, uint64_t count) {
+  if (count == stream.size()) return true;
+  const uint64_t part = c.PartOfRemoval(stream, {.count = count});
+  if (part == count) return true;
+  EraseOldest(stream, part);
+  c.ContinueRemoval(c.call().arguments, part);
+  return false;
+}
+
+void RunXAdd(KeyContext& c) {
+  Trim trim;
+  if (!trim.Read(c, /*of_add=*/true)) return;
+  absl::string_view text =
+      trim.end < c.size() ? absl::string_view(c[trim.end]) : "*";
+  const bool has_time = text != "*";
+  const bool has_sequence = has_time && !absl::ConsumeSuffix(&text, "-*");
+  StreamId id{.ms = static_cast<uint64_t>(c.now_ms())};
+  if ((has_time && !ReadStreamId(c, text, &id)) || !trim.Check(c, true)) return;
+  const auto words = absl::MakeConstSpan(c.call().arguments)
+                         .subspan(std::min(trim.end + 1, c.size()));
+  if (words.empty() || words.size() % 2 != 0) {
+    return c.reply().Error(WrongArity("xadd"));
+  }
+  if (has_sequence && id == StreamId()) {
+    return c.reply().Error(
+        "ERR The ID specified in XADD must be greater than 0-0");
+  }
+  std::string entry = kv::EncodeWords(words);
+  Collection* const stream = c.OpenToAdd(1, ValueType::kStream);
+  if (stream == nullptr || !c.CheckValueSize(entry.size())) return;
+  if (!trim.creates && c.keys().Read(c.Key(1)) == nullptr)
+    return c.reply().Null();
+  const StreamId last = StreamId::OfOrder(stream->last_id());
+  if (last == kLastStreamId) {
+    return c.reply().Error(
+        "ERR The stream has exhausted the last possible ID, unable to add more "
+        "items");
+  }
+  if (has_time
+          ? !has_sequence && id.ms == last.ms && last.sequence != UINT64_MAX
+          : id <= last) {
+    id = IdAfter(last);
+  }
+  if (id <= last) {
+    return c.reply().Error(
+        "ERR The ID specified in XADD is equal or smaller than the target "
+        "stream top item");
+  }
+  if (!FitsOnePart(c, *stream, trim.Excess(*stream))) return;
+  stream->Insert(Collection::kMain, stream->size(), id.Order(),
+                 std::move(entry));
+  stream->set_last_id(id.Order());
+  EraseOldest(*stream, trim.Excess(*stream));
+  c.reply().Bulk(id.ToString());
+}
+
+void RunXTrim(KeyContext& c) {
+  Trim trim;
+  if (!trim.Read(c, /*of_add=*/false) || !trim.Check(c, false)) return;
+  Collection* const stream = c.Open(1, ValueType::kStream);
+  if (stream == nullptr) return;
+  const uint64_t count = trim.Excess(*stream);
+  if (!FitsOnePart(c, *stream, count)) return;
+  EraseOldest(*stream, count);
+  c.reply().Count(c.removed_before() + count);
+}
+
+void RunXDel(KeyContext& c) {
+  Collection* const stream = c.Open(1, ValueType::kStream);
+  if (stream == nullptr) return;
+  if (c.keys().Read(c.Key(1)) == nullptr) return c.reply().Integer(0);
+  std::vector<StreamId> ids(c.size() - 2);
+  for (size_t n = 0; n < ids.size(); ++n) {
+    if (!ReadStreamId(c, c[n + 2], &ids[n])) return;
+  }
+  int64_t erased = 0;
+  for (const StreamId id : ids) {
+    const uint64_t rank = stream->LowerBound(Collection::kMain, id.Order());
+    if (stream->OrderAt(rank) != id.Order()) continue;
+    stream->Erase(Collection::kMain, rank);
+    ++erased;
+  }
+  c.reply().Integer(erased);
+}
+
+void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span,
+                      size_t max_bytes) {
+  reply.Array(span.count);
+  stream.Visit(span, [&](absl::string_view order, absl::string_view entry) {
+    const std::vector<absl::string_view> words = kv::DecodeWords(entry);
+    reply.Array(2);
+    reply.Bulk(StreamId::OfOrder(order).ToString());
+    reply.Array(words.size());
+    for (const absl::string_view word : words) reply.Bulk(word);
+    return reply.size() <= max_bytes;
+  });
+}
+
+struct IntervalEnd {
+  StreamId id;
+  bool exclusive = false;
+
+  bool Read(const KeyContext& c, absl::string_view text, bool is_end) {
+    if (text == "-" || text == "+") {
+      id = text == "+" ? kLastStreamId : StreamId();
+      return true;
+    }
+    exclusive = absl::ConsumePrefix(&text, "(");
+    if (!ReadStreamId(c, text, &id, is_end ? UINT64_MAX : 0)) return false;
+    return !exclusive || id != (is_end ? StreamId() : kLastStreamId) ||
+           c.Fail(absl::StrCat("ERR invalid ", is_end ? "end" : "start",
+                               " ID for the interval"));
+  }
+  uint64_t RankIn(Collection& stream, bool is_end) const {
+    if (id == kLastStreamId && is_end && !exclusive) return stream.size();
+    return is_end != exclusive
+               ? stream.UpperBound(Collection::kMain, id.Order())
+               : stream.LowerBound(Collection::kMain, id.Order());
+  }
+};
+
+template <bool kReverse>
+void RunXRange(KeyContext& c) {
+  IntervalEnd start;
+  IntervalEnd end;
+  if (!start.Read(c, c[kReverse ? 3 : 2], false) ||
+      !end.Read(c, c[kReverse ? 2 : 3], true)) {
+    return;
+  }
+  int64_t count = INT64_MAX;
+  for (size_t n = 4; n < c.size(); n += 2) {
+    if (!c.Is(n, "count") || n + 1 == c.size())
+      return c.reply().Error(kSyntaxError);
+    if (!c.ReadInteger(n + 1, &count)) return;
+  }
+  Collection* const stream = c.Open(1, ValueType::kStream);
+  if (stream == nullptr) return;
+  if (count <= 0) {
+    return c.keys().Read(c.Key(1)) == nullptr ? c.reply().Array(0)
+                                              : c.reply().NullArray();
+  }
+  const uint64_t first = start.RankIn(*stream, false);
+  const uint64_t last = std::max(first, end.RankIn(*stream, true));
+  const uint64_t taken = std::min<uint64_t>(count, last - first);
+  AddStreamEntries(c.reply(), *stream,
+                   {.first = kReverse ? last - taken : first,
+                    .count = taken,
+                    .reverse = kReverse},
+                   c.reply().limit());
+}
+
+struct StreamRead {
+  int64_t count = 0;  // 0: all
+  int64_t block_ms = -1;
+  size_t first = 1;  // the argument with the first key
+  size_t streams = 0;
+
+  bool Read(const KeyContext& c) {
+    for (; first + 1 < c.size() && !c.Is(first, "streams"); first += 2) {
+      if (c.Is(first, "count")) {
+        if (!c.ReadInteger(first + 1, &count)) return false;
+      } else if (!c.Is(first, "block")) {
+        return c.Fail(kSyntaxError);
+      } else if (!ParseInteger(c[first + 1])) {
+        return c.Fail("ERR timeout is not an integer or out of range");
+      } else if (!c.ReadAtLeast(first + 1, 0, "ERR timeout is negative",
+                                &block_ms)) {
+        return false;
+      }
+    }
+    if (++first >= c.size()) return c.Fail(kSyntaxError);
+    streams = (c.size() - first) / 2;
+    return first + 2 * streams == c.size() ||
+           c.Fail(
+               "ERR Unbalanced XREAD list of streams: for each stream key an "
+               "ID "
+               "or '$' must be specified.");
+  }
+};
+
+// Later attempts keep the ids that $ stood for in the first.
+void RunXRead(KeyContext& c) {
+  StreamRead read;
+  if (!read.Read(c)) return;
+  const size_t end = read.first + read.streams;
+  Attempt* const attempt = read.block_ms < 0 ? nullptr : c.call().attempt.get();
+  if (attempt != nullptr) {
+    BeginAttempt(c, absl::Milliseconds(read.block_ms));
+    attempt->arguments = c.call().arguments;
+  }
+  for (size_t n = read.first; n < end; ++n) c.keys().Prefetch(c.Key(n));
+  Reply found(c.reply().protocol(), SIZE_MAX / 2);
+  size_t count = 0;
+  for (size_t n = read.first; n < end; ++n) {
+    if (attempt != nullptr && !c.CheckNewKey(n)) return;
+    Collection* const stream =
+        c.keys().Open(c.Key(n), ValueType::kStream, c.Random());
+    if (stream == nullptr && attempt != nullptr && !attempt->is_first) continue;
+    if (stream == nullptr) return c.reply().Error(kWrongType);
+    StreamId after = StreamId::OfOrder(stream->last_id());
+    const std::string& id = c[n + read.streams];
+    if (id != "$" && !ReadStreamId(c, id, &after)) return;
+    if (attempt != nullptr)
+      attempt->arguments[n + read.streams] = after.ToString();
+    if (after.Order() >= stream->last_id()) continue;
+    const uint64_t first = stream->UpperBound(Collection::kMain, after.Order());
+    const uint64_t taken = std::min<uint64_t>(
+        read.count <= 0 ? INT64_MAX : read.count, stream->size() - first);
+    if (taken == 0) continue;
+    ++count;
+    if (!found.IsResp3()) found.Array(2);
+    found.Bulk(c[n]);
+    AddStreamEntries(found, *stream, {.first = first, .count = taken},
+                     c.reply().limit());
+  }
+  if (count > 0) {
+    found.IsResp3() ? c.reply().Map(count) : c.reply().Array(count);
+    return c.reply().Encoded(found.Take());
+  }
+  for (size_t n = read.first; attempt != nullptr && n < end; ++n) {
+    attempt->awaited.push_back({c.Key(n), c.keys().VersionOf(c.Key(n))});
+  }
+  c.reply().NullArray();
+}
+
+void RunXLen(KeyContext& c) { ReplyWithSize(c, ValueType::kStream); }
+
+}  // namespace
+
+absl::Span<const Command> StreamCommands() {
+  using enum Command::Flag;
+  static constexpr Command kRows[] = {
+      {"xadd", -5, kWrite, kOneKey, RunXAdd},
+      {"xtrim", -4, kWrite | kRemoves, kOneKey, RunXTrim},
+      {"xdel", -3, kWrite | kRemoves, kOneKey, RunXDel},
+      {"xlen", 2, kRead, kOneKey, RunXLen},
+      {"xrange", -4, kRead, kOneKey, RunXRange<false>},
+      {"xrevrange", -4, kRead, kOneKey, RunXRange<true>},
+      {"xread", -4, kRead | kBlocks, {}, RunXRead},
+  };
+  return kRows;
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,89 @@
+// The jobs that the executor runs together, and what it remembers of them from
+// one attempt to the next.
+#ifndef KV739_SERVER_REDIS_EXECUTION_BATCH_H_
+#define KV739_SERVER_REDIS_EXECUTION_BATCH_H_
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/redis/workspace/job_owner.h"
+#include "server/redis/workspace/read_budget.h"
+
+namespace kv739::redis {
+
+struct Turn;
+
+// Of one submission, and of the jobs that a queue merges.
+inline constexpr size_t kMaxBatchJobs = 1024;
+
+// Calls visit(first, count) for the jobs of each owner, which are adjacent.
+template <typename Visit>
+void ForEachOwner(absl::Span<const Job> jobs, Visit visit) {
+  for (size_t first = 0, end = 0; first < jobs.size(); first = end) {
+    while (end < jobs.size() && jobs[end].owner == jobs[first].owner) ++end;
+    visit(first, end - first);
+  }
+}
+
+struct Batch {
+  explicit Batch(std::vector<Job> all, size_t most = kMaxBatchJobs)
+      : jobs(std::move(all)), count(std::min(jobs.size(), most)) {}
+
+  absl::Span<const Job> current() const { return {jobs.data(), count}; }
+  // All jobs of a batch have the same credentials and terms.
+  const std::shared_ptr<const Identity>& identity() const {
+    return jobs.front().identity;
+  }
+  JobOwner::Terms terms() const { return jobs.front().owner->terms(); }
+  bool is_shared() const { return jobs[0].owner != jobs[count - 1].owner; }
+  bool MayWrite() const {
+    return AnyCall(current(), [](const Call& call) { return call.may_write; });
+  }
+  void Halve() {
+    count = (count + 1) / 2;
+    halved = true;
+    first_read.clear();
+  }
+  // Calls visit(owner, answers) for the owners of the first jobs.
+  template <typename Visit>
+  void ForEachAnswers(absl::Span<std::string> replies, Pass* pass,
+                      Visit visit) {
+    ForEachOwner({jobs.data(), replies.size()}, [&](size_t first, size_t size) {
+      visit(jobs[first].owner,
+            JobOwner::Answers{{&jobs[first], size},
+                              replies.subspan(first, size),
+                              pass,
+                              first + size == replies.size()});
+    });
+  }
+
+  std::vector<Job> jobs;
+  size_t count;  // the next attempt runs so many of them
+  bool halved = false;
+  bool may_defer = true;
+  std::vector<std::string> first_read;  // keys that it is known to need
+  absl::string_view obstacle = "it could not be executed";  // for a timeout
+
+  // Where it runs.
+  enum class Place : uint8_t { kUndecided, kForwarded, kDeclined, kHere };
+  Place place = Place::kUndecided;
+  std::shared_ptr<Turn> turn;
+  std::shared_ptr<Turn> script_turn;
+
+  size_t conflicts = 0;
+  std::string contended_key;   // of the last conflict
+  uint64_t since_unix_ms = 0;  // of its first reservation
+
+  ReadBudget::Reservation memory;
+  size_t part_bytes = 0;  // of the replies to earlier parts of the first job
+};
+using BatchPtr = std::unique_ptr<Batch>;
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_REDIS_EXECUTION_BATCH_H_

@@ -1,0 +1,370 @@
+#include "server/redis/execution/batch_attempt.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
+#include "raft/planted.h"
+#include "raft/probe.h"
+#include "server/base/notification.h"
+#include "server/redis/script/script_batch.h"
+
+namespace kv739::redis {
+namespace {
+
+// Enough for the results of any transaction, if no value is repeated.
+constexpr size_t kUnreservedReplyBytes = 2 * kv::kMaxTransactionResultBytes;
+// A script reads so much from this server's replica before the budget knows.
+constexpr size_t kMostUnbudgetedBytes = 2 << 20;
+
+bool IsPage(absl::string_view key) { return kv::RootOfPage(key).has_value(); }
+
+}  // namespace
+
+void BatchAttempt::Run() {
+  if (shared_.deadlines->HasPassed(*batch_)) {
+    return End(Outcome::Of(
+        kv::Failure(kv::Code::kTimeout,
+                    absl::StrCat(batch_->obstacle, " within ",
+                                 absl::FormatDuration(options_.timeout),
+                                 " (redis.timeout_ms); nothing took effect"))));
+  }
+  if (batch_->first_read.empty()) return Evaluate();
+  Fetch(std::exchange(batch_->first_read, {}));
+}
+
+void BatchAttempt::Evaluate() {
+  // A script must not run again for a replay. Its first pass only finds KEYS.
+  const bool has_script = HasScript(batch_->current());
+  const bool on_pool = has_script && (pass_.needs_runner || !fetched_.empty());
+  workspace_.emplace(&fetched_,
+                     batch_->may_defer && !has_script && !terms_.has_receipts,
+                     &options_);
+  pass_ = {backend_, &options_, backend_->WallTime(), &*workspace_};
+  pass_.max_reply_bytes = std::min(
+      {options_.max_command_bytes, terms_.max_reply_bytes,
+       batch_->memory.exclusive ? SIZE_MAX : budget_.max_shared_bytes()});
+  if (!on_pool) {
+    evaluation_ = redis::Evaluate(batch_->current(), &pass_);
+    return OnEvaluated();
+  }
+  // Others need not wait for a batch that waits for a thread.
+  if (reservation_) {
+    reservation_->set_idle(true);
+    reservation_->KeepAlive();
+  }
+  shared_.pool->Post([this,
+                      self = shared_from_this()](ScriptRunner& runner) mutable {
+    const absl::Duration began = backend_->MonotonicTime();
+    const bool late = began >= Deadlines::Earliest(*batch_);
+    if (!late) EvaluateOnPool(runner);
+    backend_->Post([this, self = std::move(self), began, late] {
+      if (late) return Run();
+      if (interruption_) return OnFetchFailed(*std::move(interruption_));
+      Deadlines::OnScriptTime(batch_.get(), backend_->MonotonicTime() - began);
+      OnEvaluated();
+    });
+  });
+}
+
+void BatchAttempt::EvaluateOnPool(ScriptRunner& runner) {
+  if (reservation_) reservation_->set_idle(false);
+  evaluation_ = EvaluateScripts(batch_->current(), &pass_, fetched_, runner,
+                                shared_.services,
+                                [&](const std::vector<std::string>& keys) {
+                                  return LoadForScript(keys, runner);
+                                });
+}
+
+// Runs on a thread of the pool. The listener's thread has the attempt while
+// this one waits for a read, which must not wait for a batch that needs a
+// thread.
+bool BatchAttempt::LoadForScript(const std::vector<std::string>& keys,
+                                 ScriptRunner& runner) {
+  if (NeedsPlace()) return false;  // now its first key is known
+  if (terms_.led_here && reservation_ &&
+      fetched_bytes_ <= kMostUnbudgetedBytes) {
+    std::optional<FetchedKeys> fetched =
+        FetchKeysHere(backend_,
+                      {.identity = batch_->identity(),
+                       .keys = keys,
+                       .deadline = Deadlines::Earliest(*batch_),
+                       .roots = &fetched_,
+                       .reservation = reservation_,
+                       .led_here = terms_.led_here},
+                      runner);
+    if (fetched) {
+      for (const auto& [key, state] : fetched->states) {
+        if (state.value) fetched_bytes_ += state.value->bytes();
+      }
+      return Keep(&*fetched);
+    }
+  }
+  const auto done = std::make_shared<server::Notification>();
+  backend_->Post([this, keys = keys, done]() mutable {
+    Read(std::move(keys), /*may_wait=*/false,
+         [this, done](FetchedKeys fetched) {
+           if (!Keep(&fetched)) interruption_ = std::move(fetched);
+           done->Notify();
+         });
+    if (reservation_) reservation_->KeepAlive();
+  });
+  if (!runner.Await(*done)) {
+    interruption_ = {kv::Failure(kv::Code::kClosed, "stopping")};
+  }
+  return !interruption_;
+}
+
+void BatchAttempt::OnEvaluated() {
+  const size_t complete = evaluation_.replies.size();
+  if (evaluation_.overflowed && terms_.has_receipts) return Shorten(complete);
+  if (evaluation_.overflowed &&
+      pass_.max_reply_bytes < options_.max_command_bytes) {
+    return EndWithoutMemory(options_.max_command_bytes);
+  }
+  const bool is_void = !workspace_->missing().empty();
+  const bool runs_alone = evaluation_.may_run_alone && complete > 0;
+  // An error counts only if the job has seen its real keys. The jobs before it
+  // then run without it.
+  if (evaluation_.abort && (!is_void || runs_alone || workspace_->is_late() ||
+                            workspace_->HasTooManyKeys())) {
+    if (!runs_alone)
+      batch_->jobs[complete].reply = std::move(evaluation_.abort);
+    shared_.deadlines->OnProgress(batch_.get());
+    return Shorten(std::max<size_t>(complete, 1));
+  }
+  batch_->count = complete + (evaluation_.abort ? 1 : 0);
+  if (is_void) return Fetch(workspace_->missing());
+  if (pass_.needs_runner) return Run();
+  const size_t bytes = held_bytes() + evaluation_.reply_bytes;
+  budget_.TryReserve(&batch_->memory, bytes) ? Commit()
+                                             : EndWithoutMemory(bytes);
+}
+
+// Evaluates only the first jobs, with the keys that it has. If not even one is
+// left, its reply is too large for its owner.
+void BatchAttempt::Shorten(size_t count) {
+  batch_->count = std::max<size_t>(count, 1);
+  if (count > 0) return Evaluate();
+  End({Outcome::Kind::kRepliesTooLarge,
+       kv::Failure(kv::Code::kValueTooLarge, "")});
+}
+
+bool BatchAttempt::NeedsPlace() const {
+  return batch_->place != Batch::Place::kHere && fetched_.empty() &&
+         batch_->MayWrite();
+}
+
+void BatchAttempt::Fetch(std::vector<std::string> keys) {
+  if (NeedsPlace()) {
+    return End({.kind = Outcome::Kind::kNeedsPlace, .keys = std::move(keys)});
+  }
+  Read(std::move(keys), /*may_wait=*/true,
+       [this, self = shared_from_this()](FetchedKeys fetched) {
+         Keep(&fetched) ? Run() : OnFetchFailed(std::move(fetched));
+       });
+}
+
+void BatchAttempt::Read(std::vector<std::string> keys, bool may_wait,
+                        absl::AnyInvocable<void(FetchedKeys)> done) {
+  if (!reservation_ && (batch_->conflicts > 0 || batch_->MayWrite()) &&
+      options_.HasCollections()) {
+    if (batch_->since_unix_ms == 0) {
+      batch_->since_unix_ms = absl::ToUnixMillis(backend_->WallTime());
+    }
+    reservation_ = std::make_shared<Reservation>(
+        backend_, options_, batch_->identity(),
+        kv::Extension{.holder = ++shared_.last_holder,
+                      .since_unix_ms = batch_->since_unix_ms});
+  }
+  KeyFetch fetch{.identity = batch_->identity(),
+                 .deadline = shared_.deadlines->OfRequest(*batch_),
+                 .roots = &fetched_,
+                 .reservation = reservation_,
+                 .led_here = terms_.led_here};
+  if (may_wait && reservation_ && reservation_->empty()) {
+    // At first, the groups are asked at the same time.
+    const raft::GroupId group = reservation_->GroupOf(keys.front());
+    const bool is_one_group = absl::c_all_of(keys, [&](const std::string& key) {
+      return reservation_->GroupOf(key) == group;
+    });
+    fetch.waits_at = is_one_group ? keys.front() : batch_->contended_key;
+  }
+  fetch.keys = std::move(keys);
+  if (AnyCall(batch_->current(),
+              [](const Call& call) { return call.needs_values; })) {
+    fetch.may_hold = [this, before = fetched_bytes_](size_t bytes) {
+      fetched_bytes_ = before + bytes;
+      return fetched_bytes_ <= options_.max_command_bytes &&
+             budget_.TryReserve(&batch_->memory, held_bytes());
+    };
+  }
+  FetchKeys(backend_, std::move(fetch), std::move(done));
+}
+
+bool BatchAttempt::Keep(FetchedKeys* fetched) {
+  if (!fetched->failure.ok() || fetched->stopped ||
+      !fetched->conflict.empty()) {
+    return false;
+  }
+  // Pages are of the instant at which their root was read.
+  const bool only_pages = absl::c_all_of(
+      fetched->states, [](const auto& one) { return IsPage(one.first); });
+  atomic_ = atomic_ &&
+            (!reservation_ || KV739_PLANTED(Y4_reserved_read_is_trusted)) &&
+            (only_pages || (fetched->atomic && fetched_.empty()));
+  if (!fetched_.empty()) shared_.deadlines->OnProgress(batch_.get());
+  fetched_.merge(fetched->states);
+  return true;
+}
+
+void BatchAttempt::OnFetchFailed(FetchedKeys fetched) {
+  if (!fetched.failure.ok()) return EndWithFailure(std::move(fetched.failure));
+  if (fetched_bytes_ > options_.max_command_bytes) {
+    return EndWithFailure(TooMuchData(options_.max_command_bytes));
+  }
+  if (fetched.conflict.empty()) return EndWithoutMemory(held_bytes());
+  EndWithConflict(std::move(fetched.conflict));
+}
+
+// Returns false if the replies are too large for their owners.
+bool BatchAttempt::AddReceipts(kv::Transaction* commit) {
+  if (evaluation_.reply_bytes > terms_.max_reply_bytes) return false;
+  if (!terms_.has_receipts || !commit->Writes()) return true;
+  batch_->ForEachAnswers(absl::MakeSpan(evaluation_.replies), &pass_,
+                         [commit](const auto& owner, const auto& answers) {
+                           owner->AddReceipt(answers, commit);
+                         });
+  if (commit->receipts.size() > 1) KV739_PROBE(redis_servers_share_a_commit);
+  size_t bytes = 0;
+  for (const kv::Receipt& receipt : commit->receipts) {
+    bytes += kv::kReceiptOverhead + receipt.answer.size();
+  }
+  return bytes <= terms_.max_reply_bytes;
+}
+
+void BatchAttempt::Commit() {
+  kv::Transaction commit = evaluation_.transaction
+                               ? *std::move(evaluation_.transaction)
+                               : workspace_->MakeTransaction();
+  if (!AddReceipts(&commit)) return Shorten(batch_->count / 2);
+  if (commit.branches[kv::kThen].empty() &&
+      (atomic_ || commit.comparisons.empty())) {
+    return backend_->Post([this, self = shared_from_this()] {
+      EndWithReplies(std::move(evaluation_.replies));
+    });
+  }
+  const bool has_receipts = !commit.receipts.empty();
+  std::optional<kv::Extension> extension;
+  if (reservation_) extension = reservation_->End();
+  if (!extension && has_receipts) extension.emplace();
+  if (extension) extension->only_removes = !pass_.adds;
+  // A pop whose outcome is unknown would lose its element.
+  const bool pops = commit.Writes() && !has_receipts &&
+                    AnyCall(batch_->current(), [](const Call& call) {
+                      return call.attempt != nullptr &&
+                             call.attempt->awaited.empty() && call.may_write;
+                    });
+  std::string first_key = reservation_ ? commit.first_key() : "";
+  RunTransaction(backend_, *batch_->identity(), std::move(commit),
+                 {.deadline = shared_.deadlines->OfRequest(*batch_),
+                  .needs_results = workspace_->has_deferred(),
+                  .needs_outcome = pops,
+                  .may_meet_roots = options_.HasCollections(),
+                  .extension = extension},
+                 [this, self = shared_from_this(), has_receipts,
+                  key = std::move(first_key)](TransactionOutcome outcome) {
+                   if (reservation_ && outcome.failure.ok())
+                     reservation_->OnEnded(key);
+                   if (reservation_)
+                     std::exchange(reservation_, nullptr)->Release();
+                   OnCommitted(std::move(outcome), has_receipts);
+                 });
+}
+
+void BatchAttempt::OnCommitted(TransactionOutcome outcome, bool has_receipts) {
+  const kv::Code code = outcome.failure.code;
+  const bool deferred = workspace_->has_deferred();
+  // If the results of several jobs are too large, halving is cheaper.
+  if (deferred && (code == kv::Code::kValueTooLarge
+                       ? batch_->count == 1
+                       : kv::Describe(code).rejection != nullptr)) {
+    KV739_PROBE(redis_log_rejects_a_deferred_step);
+    return End({Outcome::Kind::kDeferredStepRejected});
+  }
+  if (code != kv::Code::kOk) return EndWithFailure(std::move(outcome.failure));
+  if (!outcome.result.succeeded) {
+    return has_receipts ? End({Outcome::Kind::kReceiptRejected})
+                        : EndWithConflict("");
+  }
+  if (!deferred) return EndWithReplies(std::move(evaluation_.replies));
+  workspace_->AddResults(std::move(outcome.result.results), &fetched_);
+  ReplyFromResults();
+}
+
+// Replies that repeat a value can be far larger than the results.
+void BatchAttempt::ReplyFromResults() {
+  ReadBudget::Reservation& memory = batch_->memory;
+  const size_t max_bytes =
+      memory.exclusive || KV739_PLANTED(Y3_repeated_values_are_free)
+          ? SIZE_MAX
+          : evaluation_.reply_bytes +
+                std::max(kUnreservedReplyBytes, budget_.max_shared_bytes());
+  workspace_.emplace(&fetched_, /*may_defer=*/false, &options_);
+  if (auto replies = Replay(batch_->current(), max_bytes, &pass_)) {
+    return EndWithReplies(*std::move(replies));
+  }
+  if (!batch_->MayWrite()) {
+    batch_->may_defer = false;
+    return EndWithoutMemory(SIZE_MAX);
+  }
+  // The writes have taken effect, so it must keep its results while it waits.
+  if (!budget_.TryReserve(&memory, kv::kMaxTransactionResultBytes)) {
+    return EndWithFailure(kv::Failure(kv::Code::kUnknown,
+                                      "the writes took effect, but other large "
+                                      "reads used the memory for the reply"));
+  }
+  if (memory.exclusive) return ReplyFromResults();
+  budget_.Wait(&memory, memory.bytes, SIZE_MAX,
+               [this, self = shared_from_this()] { ReplyFromResults(); });
+}
+
+void BatchAttempt::EndWithReplies(std::vector<std::string> replies) {
+  pass_.keys = nullptr;
+  End({.replies = std::move(replies), .pass = std::move(pass_)});
+}
+
+// The outcome has all keys that this attempt has met, if one read takes them.
+void BatchAttempt::EndWithConflict(std::string key) {
+  KV739_PROBE(redis_commit_conflicts);
+  batch_->contended_key = std::move(key);
+  batch_->obstacle = "other clients kept changing its keys";
+  std::vector<std::string> keys;
+  if (workspace_) keys = workspace_->missing();
+  for (const auto& [known, state] : fetched_) keys.push_back(known);
+  std::erase_if(keys, IsPage);
+  absl::c_sort(keys);
+  keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+  if (keys.size() > options_.max_keys()) keys.clear();
+  End({.kind = Outcome::Kind::kConflict, .keys = std::move(keys)});
+}
+
+void BatchAttempt::EndWithFailure(kv::Result failure) {
+  if (failure.message == kResultDropped) {
+    return EndWithoutMemory(held_bytes() + kv::kMaxTransactionResultBytes);
+  }
+  End(Outcome::Of(std::move(failure), !Deadlines::KeepsHalf(*batch_)));
+}
+
+void BatchAttempt::EndWithoutMemory(size_t bytes) {
+  batch_->obstacle = "other large reads used the memory that it needs";
+  End({.kind = Outcome::Kind::kNoMemory, .bytes = bytes});
+}
+
+void BatchAttempt::End(Outcome outcome) {
+  if (reservation_) std::exchange(reservation_, nullptr)->Release();
+  shared_.done(std::move(batch_), std::move(outcome));
+}
+
+}  // namespace kv739::redis

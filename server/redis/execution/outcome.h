@@ -1,0 +1,105 @@
+// How an attempt to run a batch can end, and the table that says what follows.
+#ifndef KV739_SERVER_REDIS_EXECUTION_OUTCOME_H_
+#define KV739_SERVER_REDIS_EXECUTION_OUTCOME_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "raft/planted.h"
+#include "server/redis/execution/batch.h"
+
+namespace kv739::redis {
+
+// Only with kDone and kUnknown can the jobs have taken effect.
+struct Outcome {
+  enum class Kind : uint8_t {
+    kDone,             // `replies` to the first jobs, and their `pass`
+    kNeedsPlace,       // it must read `keys` in order to write
+    kDeclined,         // its leader cannot run it
+    kConflict,         // one of `keys` has changed, or another batch has it
+    kReceiptRejected,  // the same, or an owner has given up its jobs
+    kDeferredStepRejected,  // by the stored value
+    kNoMemory,              // it needs `bytes`
+    // These have a `failure`.
+    kRejected,         // the request is too large or not allowed
+    kRepliesTooLarge,  // the first job's, for its owner
+    kUnavailable,      // one of the owners needs a group that does not respond
+    kTimedOut,
+    kUnknown,
+  };
+
+  // For a request that has failed. It may have had only a part of the time.
+  static Outcome Of(kv::Result failure, bool had_all_time = true) {
+    const Kind kind = !IsOutage(failure)                   ? Kind::kRejected
+                      : failure.code == kv::Code::kUnknown ? Kind::kUnknown
+                      : had_all_time                       ? Kind::kTimedOut
+                                                           : Kind::kUnavailable;
+    return {kind, std::move(failure)};
+  }
+
+  Kind kind = Kind::kDone;
+  kv::Result failure;
+  std::vector<std::string> replies;
+  Pass pass;
+  std::vector<std::string> keys;
+  size_t bytes = 0;
+};
+using OnOutcome = absl::AnyInvocable<void(BatchPtr, Outcome)>;
+
+enum class Step : uint8_t {
+  kReply,           // and continue with the remaining jobs
+  kReplyWithError,  // likewise
+  kPlace,           // forward it, queue it, or run it here
+  kReserveKeys,     // and retry, as after all of the next four
+  kHalve,
+  kReadAllKeys,
+  kWaitForMemory,
+  kSplitByOwner,
+  kSettle,  // the owners take their jobs back, and submit them again
+  kFail,    // the owners whose time is up, or whose outcome is unknown
+};
+
+struct Situation {
+  bool has_one_job = false;
+  bool is_shared = false;  // by several owners
+  bool can_reserve = true;
+};
+
+inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
+  using enum Outcome::Kind;
+  switch (outcome) {
+    case kDone:
+      return Step::kReply;
+    case kNeedsPlace:
+    case kDeclined:
+      return Step::kPlace;
+    case kConflict:
+      return batch.can_reserve ? Step::kReserveKeys : Step::kHalve;
+    case kReceiptRejected:
+      return Step::kSettle;
+    case kDeferredStepRejected:
+      return Step::kReadAllKeys;
+    case kNoMemory:
+      return Step::kWaitForMemory;
+    case kRejected:
+      return batch.has_one_job ? Step::kReplyWithError : Step::kHalve;
+    case kUnavailable:
+      return batch.is_shared ? Step::kSplitByOwner : Step::kFail;
+    case kUnknown:
+      if (KV739_PLANTED(Y2_unknown_commit_is_repeated)) {
+        return Step::kReserveKeys;
+      }
+      break;
+    case kRepliesTooLarge:
+    case kTimedOut:
+      break;
+  }
+  return Step::kFail;
+}
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_REDIS_EXECUTION_OUTCOME_H_

@@ -1,0 +1,232 @@
+#include "server/redis/messages/broker.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "kv/base/fields.h"
+#include "kv/base/page_key.h"
+#include "kv/request/range.h"
+#include "raft/planted.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr absl::Duration kPresencePause = absl::Seconds(3);
+constexpr kv::Millis kPresenceTtlMs = 10'000;
+constexpr absl::Duration kQueryTime = absl::Seconds(1);
+constexpr absl::Duration kPauseAfterFailedWatch = absl::Milliseconds(100);
+// Then the connections get their turn, because patterns can be slow to match.
+constexpr absl::Duration kDeliveryTime = absl::Milliseconds(100);
+constexpr char kAnswerTooLarge[] =
+    "ERR the channels of one server exceed 1,024,000 bytes, or take over 500 "
+    "ms to match; ask for fewer, with a simpler pattern";
+
+}  // namespace
+
+Broker::Broker(Backend* backend, const EngineOptions& options)
+    : backend_(backend),
+      timeout_(options.timeout),
+      server_id_(options.server_id),
+      sender_{.front_end = server::FrontEnd::kRedis,
+              .known = absl::OkStatus(),
+              .free = true,
+              .is_server = true},
+      last_query_(options.server_id) {}
+
+void Broker::Listen(Done done) {
+  if (listening_) return done("");
+  waiting_.push_back(std::move(done));
+  if (watch_ == nullptr) StartWatch();
+}
+
+void Broker::StartWatch() {
+  const auto execute = [this](kv::Request request, Backend::Done done) {
+    request.extension = kv::Extend({kv::KeyKinds::kTransient});
+    server::Sender sender = sender_;
+    sender.watches = true;
+    const absl::Duration time = timeout_ + absl::Milliseconds(request.wait_ms);
+    backend_->Execute(sender, std::move(request), time, std::move(done));
+  };
+  watch_ = *kv::Watch::Open(
+      {.prefix = std::string(kv::kMessagesOwner), .exact = true}, execute);
+  backend_->Post([this, watch = watch_] { TakeEvents(watch); });
+}
+
+void Broker::TakeEvents(const std::shared_ptr<kv::Watch>& watch) {
+  if (watch != watch_) return;
+  const auto again = [this, weak = std::weak_ptr(watch)] {
+    if (const auto same = weak.lock()) TakeEvents(same);
+  };
+  kv::Watch::Batch batch;
+  if (unread_.empty()) batch = watch->Take({.events = 256});
+  if (batch.error) {
+    if (batch.ended || !started_)
+      return StopWatch(DescribeFailure(*batch.error));
+    return backend_->After(kPauseAfterFailedWatch, again);
+  }
+  if (batch.started && !std::exchange(started_, true)) ShowPresence();
+  for (kv::WatchEvent& event : batch.events) {
+    if (event.kind == kv::WatchEvent::Kind::kPut)
+      unread_.push_back(std::move(event.value));
+  }
+  const absl::Duration end = backend_->MonotonicTime() + kDeliveryTime;
+  while (!unread_.empty()) {
+    const std::string records = std::move(unread_.front());
+    unread_.pop_front();
+    kv::Reader in(records);
+    for (MessageRecord record; kv::ReadFields(&in, &record);) {
+      OnRecord(record);
+      if (backend_->MonotonicTime() < end) continue;
+      unread_.emplace_front(in.rest());
+      return backend_->Post(again);
+    }
+  }
+  watch->Notify([this, again] { backend_->Post(again); }, !started_);
+}
+
+void Broker::StopWatch(const std::string& error) {
+  std::exchange(watch_, nullptr)->Close();
+  started_ = listening_ = false;
+  unread_.clear();
+  if (KV739_PLANTED(Y5_gap_in_messages_is_silent) && !subscriptions_.empty())
+    return StartWatch();
+  subscriptions_.ForEachSubscriber([](Subscriber* one) { one->OnGap(); });
+  for (Done& done : std::exchange(waiting_, {})) done(error);
+}
+
+// Subscribing works even if this write fails.
+void Broker::ShowPresence() {
+  Put(kv::kPresenceId, "",
+      [this, weak = std::weak_ptr(watch_)](const kv::Result& result) {
+        if (watch_ == nullptr || weak.lock() != watch_) return;
+        if (result.code == kv::Code::kUnsupported)
+          return StopWatch(DescribeFailure(result));
+        listening_ = true;
+        for (Done& done : std::exchange(waiting_, {})) done("");
+        backend_->After(kPresencePause, [this, weak] {
+          if (watch_ == nullptr || weak.lock() != watch_) return;
+          if (subscriptions_.empty() && queries_.empty()) {
+            StopWatch("");
+            kv::Request absent{{kv::Action::kDelete, PageOf(kv::kPresenceId)}};
+            absent.extension = kv::Extend();
+            return backend_->Execute(sender_, std::move(absent), timeout_,
+                                     [](const kv::Result&) {});
+          }
+          subscriptions_.ForEachSubscriber(
+              [](Subscriber* one) { one->CheckCredentials(); });
+          ShowPresence();
+        });
+      });
+}
+
+std::string Broker::PageOf(uint64_t page_id) const {
+  return kv::PageKey(kv::kMessagesOwner, page_id, server_id_);
+}
+
+void Broker::Put(uint64_t page_id, std::string value, Backend::Done done) {
+  kv::Request put{{kv::Action::kPut, PageOf(page_id), std::move(value)}};
+  put.options.Set(kv::Option::kBlind);
+  const bool is_presence = page_id == kv::kPresenceId;
+  if (is_presence) put.options.Set(kv::Option::kTtl, kPresenceTtlMs);
+  // On a full disk, PUBSUB must fail rather than overlook this server.
+  put.extension = kv::Extend({.only_removes = is_presence});
+  backend_->Execute(sender_, std::move(put), timeout_, std::move(done));
+}
+
+void Broker::OnRecord(const MessageRecord& record) {
+  if (const auto* message = std::get_if<Message>(&record)) {
+    subscriptions_.Deliver(message->channel, message->payload);
+  } else if (const auto* answer = std::get_if<QueryAnswer>(&record)) {
+    OnAnswer(*answer);
+  } else if (const Query& query = std::get<Query>(record);
+             !queries_.contains(query.id)) {
+    std::string own;
+    if (std::optional<Subscriptions::Counts> counts = CountsFor(query)) {
+      own = kv::EncodeFields(
+          MessageRecord(QueryAnswer{query.id, server_id_, *std::move(counts)}));
+    }
+    if (own.empty() || own.size() > kv::kMaxValueBytes) {
+      own = kv::EncodeFields(
+          MessageRecord(QueryAnswer{query.id, server_id_, {}, true}));
+    }
+    Put(kv::kMessagesId, std::move(own), [](const kv::Result&) {});
+  }
+}
+
+std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
+  if (query.kind == Query::Kind::kPatterns) return subscriptions_.Patterns();
+  Subscriptions::Counts counts;
+  for (const std::string& name : query.names) {
+    if (query.kind == Query::Kind::kSubscribers) {
+      counts[name] = subscriptions_.SubscribersOf(name);
+    } else if (absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
+               pattern.ok()) {
+      const absl::Duration end = backend_->MonotonicTime() + kQueryTime / 2;
+      return subscriptions_.ChannelsMatching(
+          *pattern, [&] { return backend_->MonotonicTime() < end; });
+    }
+  }
+  return counts;
+}
+
+void Broker::Ask(Query query, Answered done) {
+  std::optional<Subscriptions::Counts> own = CountsFor(query);
+  if (!own) return done(kAnswerTooLarge, {});
+  query.id = ++last_query_;
+  queries_[query.id] = {.counts = *std::move(own), .done = std::move(done)};
+  // A position tells clusters with either slot function where the pages are.
+  std::string from = kv::PageKey(kv::kMessagesOwner, kv::kPresenceId, 0);
+  kv::Request scan =
+      kv::ScanPageRequest({.slot = kv::HashSlotOf(from),
+                           .from = from,
+                           .prefix = std::string(kv::kMessagesOwner),
+                           .keys_only = true,
+                           .one_slot = true});
+  scan.extension = kv::Extend({kv::KeyKinds::kTransient});
+  backend_->Execute(
+      sender_, std::move(scan), timeout_,
+      [this, query](const kv::Result& result) {
+        if (!result.ok()) return EndQuery(query.id, DescribeFailure(result));
+        std::set<uint64_t>& servers = queries_.at(query.id).servers;
+        for (const kv::ScanPage::Entry& entry : result.page->entries) {
+          uint64_t server = 0;
+          kv::Reader(
+              absl::ClippedSubstr(entry.key, entry.key.size() - sizeof server))
+              .BigEndian64(&server);
+          if (kv::IsPageKey(entry.key) && server != server_id_)
+            servers.insert(server);
+        }
+        if (servers.empty()) return EndQuery(query.id, "");
+        Listen([this, query](std::string error) {
+          error.empty() ? SendQuery(query)
+                        : EndQuery(query.id, std::move(error));
+        });
+      });
+}
+
+void Broker::SendQuery(const Query& query) {
+  Put(kv::kMessagesId, kv::EncodeFields(MessageRecord(query)),
+      [this, id = query.id](const kv::Result& result) {
+        if (!result.ok()) return EndQuery(id, DescribeFailure(result));
+        backend_->After(kQueryTime, [this, id] { EndQuery(id, ""); });
+      });
+}
+
+void Broker::OnAnswer(const QueryAnswer& answer) {
+  const auto query = queries_.find(answer.id);
+  if (query == queries_.end() ||
+      query->second.servers.erase(answer.server) == 0)
+    return;
+  if (answer.is_too_large) return EndQuery(answer.id, kAnswerTooLarge);
+  for (const auto& [name, count] : answer.counts)
+    query->second.counts[name] += count;
+  if (query->second.servers.empty()) EndQuery(answer.id, "");
+}
+
+void Broker::EndQuery(uint64_t id, std::string error) {
+  if (auto query = queries_.extract(id)) {
+    query.mapped().done(std::move(error), std::move(query.mapped().counts));
+  }
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,83 @@
+// The channels and patterns that the clients of one server have subscribed to.
+//
+// Threads: the listener's; CountReceivers() on any.
+#ifndef KV739_SERVER_REDIS_MESSAGES_SUBSCRIPTIONS_H_
+#define KV739_SERVER_REDIS_MESSAGES_SUBSCRIPTIONS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "absl/strings/string_view.h"
+#include "server/redis/protocol/pattern.h"
+
+namespace kv739::redis {
+
+inline constexpr size_t kMaxChannelBytes = 4096;
+// The error for a longer one.
+std::string ChannelTooLong(absl::string_view channel);
+
+// None of these may change the subscriptions.
+class Subscriber {
+ public:
+  // `pattern` is null unless it has subscribed by one.
+  virtual void OnMessage(const std::string* pattern, absl::string_view channel,
+                         absl::string_view payload) = 0;
+  // Messages are missing, so its connection must end.
+  virtual void OnGap() = 0;
+  // Called every few seconds.
+  virtual void CheckCredentials() = 0;
+
+ protected:
+  ~Subscriber() = default;
+};
+
+class Subscriptions {
+ public:
+  static constexpr size_t kMaxChannels = 100'000;
+  static constexpr size_t kMaxPatterns = 1000;
+
+  // Returns the error, or nothing. A pattern is valid.
+  std::string Add(Subscriber* subscriber, bool is_pattern,
+                  const std::string& name);
+  void Remove(Subscriber* subscriber, bool is_pattern, const std::string& name);
+
+  void Deliver(absl::string_view channel, absl::string_view payload);
+  uint64_t CountReceivers(absl::string_view channel);
+  void ForEachSubscriber(absl::FunctionRef<void(Subscriber*)> visit) const;
+
+  bool empty() const { return channels_.empty() && patterns_.empty(); }
+  size_t channel_count() const { return channels_.size(); }
+  size_t pattern_count() const { return patterns_.size(); }
+  // With the number of subscribers.
+  using Counts = std::map<std::string, uint64_t>;
+  // None if the time runs out.
+  std::optional<Counts> ChannelsMatching(
+      Pattern& pattern, absl::FunctionRef<bool()> has_time) const;
+  Counts Patterns() const;
+  uint64_t SubscribersOf(absl::string_view channel) const;
+
+ private:
+  struct Topic {
+    std::optional<Pattern> pattern;
+    std::set<Subscriber*> subscribers;
+  };
+  using Visit =
+      absl::FunctionRef<void(const std::string* pattern, const Topic&)>;
+
+  void ForEachTopicOf(absl::string_view channel, Visit visit);
+
+  std::mutex mutex_;  // for changes, for matching, and for other threads
+  absl::flat_hash_map<std::string, Topic> channels_;
+  std::map<std::string, Topic> patterns_;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_REDIS_MESSAGES_SUBSCRIPTIONS_H_

@@ -1,0 +1,192 @@
+#include "server/redis/script/process_runner.h"
+
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/log/logging.h"
+#include "server/redis/script/shebang.h"
+
+namespace kv739::redis {
+namespace {
+
+constexpr absl::Duration kProcessStartTime = absl::Seconds(10);
+
+// At debug level, since it may contain values and comes again with each rerun.
+void LogForScript(absl::string_view text) {
+  static server::LogLimit limit(1, server::Clock::Real(), /*burst=*/100);
+  limit.Log(server::LogLevel::kDebug, "redis.log: ", Excerpt(text));
+}
+
+absl::Status ReportProcessFailure(absl::string_view what) {
+  static server::LogLimit limit(60);
+  limit.Log(server::LogLevel::kWarn, server::EventType::kServer, what);
+  return absl::InternalError(absl::StrCat("ERR ", what));
+}
+
+}  // namespace
+
+// A ScriptChannel::MayWait.
+class ProcessRunner::TimeBudget {
+ public:
+  TimeBudget(absl::Duration time, const std::atomic<bool>* stopping)
+      : time_(time), left_(time), stopping_(stopping) {}
+
+  bool operator()() const {
+    // After a longer step the server was suspended, which is not the script's
+    // fault.
+    constexpr absl::Duration kLongestStep = absl::Milliseconds(200);
+    const auto before = std::exchange(last_, std::chrono::steady_clock::now());
+    left_ -= std::min(absl::FromChrono(last_ - before), kLongestStep);
+    return !spent() && !*stopping_;
+  }
+  void SkipWait() const { last_ = std::chrono::steady_clock::now(); }
+  void Restart() const {
+    SkipWait();
+    left_ = time_;
+  }
+  bool spent() const { return left_ <= absl::ZeroDuration(); }
+
+ private:
+  const absl::Duration time_;
+  // absl::FunctionRef calls only const functions.
+  mutable absl::Duration left_;
+  mutable std::chrono::steady_clock::time_point last_ =
+      std::chrono::steady_clock::now();
+  const std::atomic<bool>* const stopping_;
+};
+
+absl::Status ProcessRunner::Evaluate(absl::string_view request,
+                                     Handler handler) {
+  return Exchange(ScriptMessage::Kind::kEvaluate, request, handler);
+}
+
+bool ProcessRunner::Await(const server::Notification& done) {
+  while (!done.WaitForNotificationWithTimeout(absl::Milliseconds(50))) {
+    if (*stopping_) return false;
+  }
+  return true;
+}
+
+absl::Status ProcessRunner::Compile(const Script& script) {
+  const absl::StatusOr<ScriptSource> source = ParseShebang(script.body);
+  if (!source.ok()) return source.status();
+  std::string error;
+  absl::Status status = Exchange(
+      ScriptMessage::Kind::kCompile, source->code,
+      [&error](ScriptMessage::Kind kind,
+               absl::string_view payload) -> std::optional<std::string> {
+        if (kind != ScriptMessage::Kind::kDone) return std::nullopt;
+        return error = std::string(payload);
+      });
+  if (!status.ok() || error.empty()) return status;
+  return absl::InvalidArgumentError(error);
+}
+
+absl::Status ProcessRunner::StartProcess() {
+  if (!limits_.enabled) {
+    return absl::FailedPreconditionError(
+        "ERR scripts are disabled on this server; see redis.scripts");
+  }
+  auto started = LuaProcess::Start(limits_.memory_bytes);
+  if (!started.ok()) {
+    return ReportProcessFailure(absl::StrCat(
+        "cannot start a process for scripts: ", started.status().message(),
+        "; check that /proc is mounted, and the limits on processes and open "
+        "files"));
+  }
+  process_ = *std::move(started);
+  const TimeBudget budget(kProcessStartTime, stopping_);
+  const std::optional<ScriptMessage> ready =
+      process_->channel().Receive(kMaxReplyBytes, budget);
+  if (budget.spent()) {
+    process_.reset();
+    return ReportProcessFailure(
+        absl::StrCat("the process that runs scripts did not start within ",
+                     absl::FormatDuration(kProcessStartTime),
+                     "; the server may lack CPU or memory"));
+  }
+  if (!ready || ready->kind != ScriptMessage::Kind::kReady) {
+    return Abandon(false);
+  }
+  if (ready->payload.empty()) return absl::OkStatus();
+  const std::string reason = Excerpt(ready->payload);
+  process_.reset();
+  return ReportProcessFailure(absl::StrCat(
+      "scripts are disabled because their process cannot be confined (", reason,
+      "); run the server where it may install seccomp filters"));
+}
+
+absl::Status ProcessRunner::Exchange(ScriptMessage::Kind kind,
+                                     absl::string_view request,
+                                     Handler handler) {
+  const bool is_new = process_ == nullptr;
+  if (is_new) {
+    if (absl::Status s = StartProcess(); !s.ok()) return s;
+  }
+  affinity_.Bind(process_->pid());
+  const TimeBudget budget(limits_.time, stopping_);
+  if (process_->channel().Send(kind, request, budget)) {
+    return AwaitDone(budget, handler);
+  }
+  if (is_new || budget.spent() || *stopping_) return Abandon(budget.spent());
+  process_.reset();  // it has ended while it was idle
+  return Exchange(kind, request, handler);
+}
+
+absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget,
+                                      Handler handler) {
+  using Kind = ScriptMessage::Kind;
+  ScriptChannel& channel = process_->channel();
+  while (const auto message = channel.Receive(kMaxReplyBytes, budget)) {
+    const Kind kind = message->kind;
+    if (kind == Kind::kLog) {
+      LogForScript(message->payload);
+      continue;
+    }
+    budget();
+    const std::optional<std::string> answer = handler(kind, message->payload);
+    if (kind == Kind::kKeys || kind == Kind::kListKeys) budget.SkipWait();
+    if (!answer ||
+        (NeedsAnswer(kind) && !channel.Send(Kind::kAnswer, *answer, budget))) {
+      break;
+    }
+    if (kind == Kind::kDone) {
+      channel.Trim();
+      return absl::OkStatus();
+    }
+    if (kind == Kind::kJobReply || kind == Kind::kNextScript) budget.Restart();
+  }
+  return Abandon(budget.spent());
+}
+
+absl::Status ProcessRunner::Abandon(bool out_of_time) {
+  const int status = process_->Stop();
+  process_.reset();
+  if (*stopping_) {
+    return absl::CancelledError(
+        "UNAVAILABLE the server is shutting down; the script had no effect");
+  }
+  if (WIFEXITED(status) && WEXITSTATUS(status) == kExitOutOfMemory) {
+    return absl::ResourceExhaustedError(absl::StrCat(
+        "ERR the script exceeded the memory limit of ", limits_.memory_bytes,
+        " bytes and had no effect; see redis.script_memory_bytes"));
+  }
+  if (out_of_time) {
+    return absl::DeadlineExceededError(
+        absl::StrCat("ERR the script exceeded the time limit of ",
+                     absl::ToInt64Milliseconds(limits_.time),
+                     " ms and had no effect; see redis.script_timeout_ms"));
+  }
+  return ReportProcessFailure(absl::StrCat(
+      "the process that runs scripts failed (",
+      WIFSIGNALED(status) ? absl::StrCat("signal ", WTERMSIG(status))
+                          : absl::StrCat("exit status ", WEXITSTATUS(status)),
+      "); the script had no effect, and the next one gets a new process"));
+}
+
+}  // namespace kv739::redis

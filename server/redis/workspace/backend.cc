@@ -1,0 +1,90 @@
+#include "server/redis/workspace/backend.h"
+
+#include <optional>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "kv/store/space_ledger.h"
+#include "raft/planted.h"
+
+namespace kv739::redis {
+namespace {
+
+bool IsFullDisk(const kv::Result& failure) {
+  return failure.code == kv::Code::kOverloaded &&
+         absl::StrContains(failure.message, kv::kDiskIsFull);
+}
+
+// Never LOADING, TRYAGAIN, CLUSTERDOWN or READONLY: clients repeat a command
+// after those, or a whole pipeline.
+absl::string_view ErrorCodeOf(const kv::Result& failure) {
+  switch (failure.code) {
+    case kv::Code::kUnknown:
+      return "UNKNOWN";
+    case kv::Code::kDenied:
+      return "NOPERM";
+    case kv::Code::kUnauthenticated:
+      return "NOAUTH";
+    case kv::Code::kOverQuota:
+      return "OOM";
+    default:
+      break;
+  }
+  if (IsFullDisk(failure)) return "OOM";
+  return IsOutage(failure) ? "UNAVAILABLE" : "ERR";
+}
+
+}  // namespace
+
+raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key) {
+  return map == nullptr || map->groups.size() <= 1
+             ? raft::GroupId()
+             : map->OwnerOf(map->SlotOf(key));
+}
+
+std::string CredentialsOf(const Identity& identity) {
+  const server::Caller& caller = identity.sender.requester.caller;
+  const absl::string_view writes = identity.write_denial.empty() ? "w" : "r";
+  if (caller == nullptr) return std::string(writes);
+  return caller->token.empty() ? absl::StrCat(writes, "c", caller->certificate)
+                               : absl::StrCat(writes, "t", caller->token);
+}
+
+bool IsOutage(const kv::Result& failure) {
+  using enum kv::Code;
+  if (IsFullDisk(failure)) return false;
+  const kv::Code code = failure.code;
+  return code == kUnknown || code == kTimeout || code == kUnavailable ||
+         code == kOverloaded || code == kClosed || code == kNotLeader ||
+         code == kWrongGroup;
+}
+
+std::string DescribeFailure(const kv::Result& failure) {
+  return absl::StrCat(ErrorCodeOf(failure), " ", failure.message);
+}
+
+bool IsGranted(const Identity& identity, absl::string_view stored_key,
+               bool writes) {
+  const server::Caller& caller = identity.sender.requester.caller;
+  return (!writes || identity.write_denial.empty()) &&
+         (identity.sender.free ||
+          (caller != nullptr &&
+           caller->May(writes ? Role::kWriter : Role::kReader, stored_key)));
+}
+
+std::string CheckPermission(const Backend& backend, const Identity& identity,
+                            absl::string_view stored_key, bool writes) {
+  if (writes && !identity.write_denial.empty() &&
+      !KV739_PLANTED(A2_redis_untrusted_host_writes)) {
+    return identity.write_denial;
+  }
+  if (identity.sender.free) return "";
+  kv::Request request;
+  request.action = writes ? kv::Action::kPut : kv::Action::kGet;
+  request.key = std::string(stored_key.substr(0, kv::kMaxKeyBytes));
+  const std::optional<kv::Result> rejection =
+      backend.dispatcher().Authorize(identity.sender, request);
+  return rejection ? DescribeFailure(*rejection) : "";
+}
+
+}  // namespace kv739::redis

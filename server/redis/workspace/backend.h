@@ -1,0 +1,134 @@
+// The cluster and the clock, as the Redis front end uses them. The listener
+// implements this with the dispatcher, and tests with a fake.
+//
+// Threads: the listener's, unless noted. Callbacks run there too, never inside
+// the call. Those that are pending when the listener stops are dropped.
+#ifndef KV739_SERVER_REDIS_WORKSPACE_BACKEND_H_
+#define KV739_SERVER_REDIS_WORKSPACE_BACKEND_H_
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "kv/base/types.h"
+#include "kv/collection/collection.h"
+#include "kv/request/request.h"
+#include "kv/request/transaction.h"
+#include "server/redis/protocol/reply.h"
+#include "server/request/dispatcher.h"
+
+namespace kv739::redis {
+
+// Who sends the commands of a connection. AUTH replaces it as a whole.
+struct Identity {
+  server::Sender sender;
+  // Set if the connection may not write because of its host: the error.
+  std::string write_denial;
+};
+
+struct EngineOptions {
+  // How long a command is retried while the cluster makes no progress.
+  absl::Duration timeout = absl::Milliseconds(1800);
+  uint32_t max_key_bytes = kv::kMaxKeyBytes;
+  uint32_t max_value_bytes = kv::kMaxValueBytes;
+  // Of one command: for the values that it holds, and again for its reply.
+  size_t max_command_bytes = kMaxReplyBytes;
+  size_t read_memory = 128 << 20;   // of all commands; see ReadBudget
+  server::Access::GetMap map = {};  // any thread; none: as the newest cluster
+  size_t page_bytes = kv::kPageBytes;
+  bool holds_popped = true;  // until a blocked client has received it
+  bool exec_error_array = false;
+  uint64_t server_id = 0;  // random, with its lowest byte 0
+  // The subscribers of a channel on this server. Any thread.
+  std::function<uint64_t(absl::string_view)> count_receivers = {};
+  // A server runs another's batches only if these are equal.
+  std::string settings = {};
+
+  bool HasCollections() const {
+    return !map || map()->feature_level >= kv::kCollectionLevel;
+  }
+  bool RunsAtLeader() const {
+    return map && map()->feature_level >= kv::kRedisBatchLevel;
+  }
+  // Of one command, EXEC or script.
+  size_t max_keys() const {
+    return HasCollections() ? 16384 : kv::kMaxTransactionSteps;
+  }
+  size_t max_written_bytes() const {
+    return HasCollections() ? kv::kMaxExtendedBytes : kv::kMaxTransactionBytes;
+  }
+};
+
+// Of keys, by commands that only read.
+struct Lookups {
+  uint64_t hits = 0;
+  uint64_t misses = 0;
+  static auto Fields(auto& self) { return std::tie(self.hits, self.misses); }
+};
+
+class Backend {
+ public:
+  using Done = absl::AnyInvocable<void(kv::Result)>;
+  using Task = absl::AnyInvocable<void()>;
+
+  virtual ~Backend() = default;
+
+  // For permission checks, on any thread.
+  virtual const server::Dispatcher& dispatcher() const = 0;
+  // As Dispatcher::Execute(), which retries through leader changes.
+  virtual void Execute(const server::Sender& sender, kv::Request request,
+                       absl::Duration time_left, Done done) = 0;
+  // The same for a read of a group that this server probably leads.
+  virtual void ReadHere(const server::Sender& sender, kv::Request request,
+                        absl::Duration time_left, Done done) {
+    Execute(sender, std::move(request), time_left, std::move(done));
+  }
+  // To this server's replica, which usually answers through the operation's
+  // sink within the call. False if it was not submitted. Any thread.
+  virtual bool SubmitHere(const server::Sender& /*sender*/,
+                          server::Operation&& /*operation*/,
+                          absl::Duration /*time_left*/) {
+    return false;
+  }
+  // This server leads the group, so requests need not try another one first.
+  virtual void NoteLeadership(raft::GroupId /*group*/) {}
+  virtual void Post(Task task) = 0;  // any thread
+  virtual void After(absl::Duration delay, Task task) = 0;
+  virtual absl::Duration MonotonicTime() const = 0;  // any thread
+  virtual absl::Time WallTime() const = 0;           // any thread
+};
+
+// A backend drops the large result of a read while too many wait for its
+// thread. The read then fails as overloaded, with this message.
+inline constexpr absl::string_view kResultDropped =
+    "too many large values are being read; retry later";
+
+// `map` may be null.
+raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key);
+
+// Tells callers apart whose requests cannot share a transaction.
+std::string CredentialsOf(const Identity& identity);
+
+// The cluster did not serve the request in time, whatever it asked for.
+bool IsOutage(const kv::Result& failure);
+// The error that a client gets for a failed request, starting with its code.
+std::string DescribeFailure(const kv::Result& failure);
+
+// False if CheckPermission() may deny it. This logs nothing.
+bool IsGranted(const Identity& identity, absl::string_view stored_key,
+               bool writes);
+// The error if the caller may not read or write the stored key, or the keys
+// with this prefix; otherwise empty. A denial goes to the audit log. Any
+// thread.
+std::string CheckPermission(const Backend& backend, const Identity& identity,
+                            absl::string_view stored_key, bool writes);
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_REDIS_WORKSPACE_BACKEND_H_

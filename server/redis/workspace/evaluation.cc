@@ -1,0 +1,126 @@
+#include "server/redis/workspace/evaluation.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "raft/planted.h"
+
+namespace kv739::redis {
+namespace {
+
+// A batch takes no further job beyond these. They are well below the limits of
+// a transaction, so that the last job seldom exceeds those.
+constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
+constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
+constexpr size_t kBatchMissingKeys = 2048;  // with pages
+constexpr size_t kBatchReplyBytes = 4 << 20;
+// Then other connections get their turn on the thread.
+constexpr absl::Duration kBatchTime = absl::Milliseconds(100);
+
+// Advances only in a pass that runs scripts.
+absl::Duration ScriptClock(const Pass& pass) {
+  return pass.scripts == nullptr ||
+                 KV739_PLANTED(Y3_only_one_script_has_a_limit)
+             ? absl::ZeroDuration()
+             : pass.scripts->MonotonicTime();
+}
+
+bool WatchedKeysHold(const Job& job, Workspace& keys) {
+  bool hold = true;
+  for (const WatchedKey& watched : job.watched) {
+    hold &= keys.IsUnchanged(watched.key, watched.version, watched.expiry);
+  }
+  return hold;
+}
+
+// A replay has no limits: its transaction has already taken effect.
+void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
+  if (job.reply) return reply->Encoded(*job.reply);
+  if (!WatchedKeysHold(job, *pass->keys)) return reply->NullArray();
+  if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
+  const absl::Duration deadline = ScriptClock(*pass) + pass->options->timeout;
+  for (const Call& call : job.calls) {
+    if (call.script != nullptr && pass->abort.empty() &&
+        ScriptClock(*pass) > deadline) {
+      pass->abort =
+          absl::StrCat("ERR the scripts of this EXEC ran for more than ",
+                       absl::FormatDuration(pass->options->timeout),
+                       " (redis.timeout_ms); nothing was written, split it "
+                       "into smaller ones");
+    }
+    if (has_limits && (!pass->abort.empty() || pass->keys->ExceedsLimits() ||
+                       reply->overflowed())) {
+      return;
+    }
+    if (call.handler == nullptr) {
+      reply->Encoded(call.reply);
+      continue;
+    }
+    KeyContext(pass, job.identity.get(), &call, reply).Run();
+  }
+}
+
+}  // namespace
+
+Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
+  Workspace& keys = *pass->keys;
+  Evaluation evaluation;
+  evaluation.replies.reserve(jobs.size());
+  size_t& reply_bytes = evaluation.reply_bytes;
+  const absl::Duration end = ScriptClock(*pass) + kBatchTime;
+  keys.SetClock(pass->backend);
+  keys.Read(jobs.front().first_key);
+  for (const Job& job : jobs) {
+    Reply reply(job.protocol, pass->max_reply_bytes);
+    keys.BeginJob();
+    RunJob(job, /*has_limits=*/true, pass, &reply);
+    if (keys.ExceedsLimits() || keys.needs_commit()) {
+      evaluation.abort = EncodeError(TooLargeForTransaction(*pass->options));
+      evaluation.may_run_alone = true;
+    } else if (!pass->abort.empty()) {
+      evaluation.abort = EncodeError(pass->abort);
+      evaluation.may_run_alone = keys.is_late();
+    } else if (reply.overflowed()) {
+      evaluation.abort = reply.Take();
+      evaluation.overflowed = true;
+    }
+    if (evaluation.abort) break;
+    reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();
+    if (pass->scripts != nullptr) {
+      pass->scripts->EndJob(std::exchange(evaluation.replies.back(), {}));
+    }
+    if (pass->rest || keys.missing().size() >= kBatchMissingKeys ||
+        keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
+        keys.written_bytes() >= kBatchWrittenBytes ||
+        keys.busy() >= kBatchTime || ScriptClock(*pass) >= end) {
+      break;
+    }
+  }
+  return evaluation;
+}
+
+std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
+                                               size_t max_bytes, Pass* pass) {
+  std::vector<std::string> replies;
+  replies.reserve(jobs.size());
+  pass->lookups = {};
+  for (const Job& job : jobs) {
+    Reply reply(job.protocol,
+                std::min(max_bytes, pass->options->max_command_bytes));
+    RunJob(job, /*has_limits=*/false, pass, &reply);
+    if (reply.size() > max_bytes) return std::nullopt;
+    max_bytes -= reply.size();
+    replies.push_back(reply.Take());
+  }
+  return replies;
+}
+
+std::string TooLargeForTransaction(const EngineOptions& options) {
+  return absl::StrCat("ERR one command, EXEC or script may use at most ",
+                      options.max_keys(), " keys and write at most ",
+                      options.max_written_bytes() >> 20,
+                      " MiB; nothing was written, split it into smaller ones");
+}
+
+}  // namespace kv739::redis

@@ -1,0 +1,41 @@
+// One pass of a batch of jobs over a workspace. It only computes, and blocks
+// only while a script runs.
+#ifndef KV739_SERVER_REDIS_WORKSPACE_EVALUATION_H_
+#define KV739_SERVER_REDIS_WORKSPACE_EVALUATION_H_
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/types/span.h"
+#include "server/redis/workspace/job.h"
+#include "server/redis/workspace/key_context.h"
+
+namespace kv739::redis {
+
+struct Evaluation {
+  std::vector<std::string> replies;  // of the first jobs
+  size_t reply_bytes = 0;
+  // If set, the next job cannot complete here, and its writes have made the
+  // workspace useless.
+  std::optional<std::string> abort;
+  bool overflowed = false;  // with `abort`: the reason is the size of its reply
+  bool may_run_alone =
+      false;  // with `abort`: only the first job gets the error
+  std::optional<kv::Transaction> transaction;  // if a Lua process has made it
+};
+
+// Stops when the batch is large enough for one transaction.
+Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass);
+// Computes the replies of all jobs, from the results of their transaction.
+// None if they have more than `max_bytes` together.
+std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
+                                               size_t max_bytes, Pass* pass);
+
+// The error for a job that exceeds the limits of a transaction.
+std::string TooLargeForTransaction(const EngineOptions& options);
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_REDIS_WORKSPACE_EVALUATION_H_

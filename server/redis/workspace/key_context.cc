@@ -1,0 +1,119 @@
+#include "server/redis/workspace/key_context.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "kv/request/request.h"
+
+namespace kv739::redis {
+namespace {
+
+absl::Status ValidateKey(const EngineOptions& options, Database database,
+                         absl::string_view key) {
+  if (database == 0 && IsReserved(key)) {
+    return absl::InvalidArgumentError(
+        "in database 0, keys that start with the byte 0xff and a byte below 16 "
+        "are reserved; add a prefix, or use another database");
+  }
+  return kv::ValidateSizes(key.size(), 0,
+                           {.max_key_bytes = MaxKeyBytes(options, database)});
+}
+
+bool ReplyUnlessOk(const absl::Status& status, Reply& reply) {
+  if (!status.ok()) reply.Error(absl::StrCat("ERR ", status.message()));
+  return status.ok();
+}
+
+}  // namespace
+
+uint32_t MaxKeyBytes(const EngineOptions& options, Database database) {
+  if (options.max_key_bytes == kv::kMaxKeyBytes) return kMaxNameBytes;
+  const uint32_t prefix = database == 0 ? 0 : kPrefixBytes;
+  return std::max(options.max_key_bytes, prefix) - prefix;
+}
+
+std::string StoredKeyIfValid(const EngineOptions& options, Database database,
+                             absl::string_view key) {
+  return ValidateKey(options, database, key).ok() ? StoredKey(database, key)
+                                                  : "";
+}
+
+std::string Pass::CheckPermission(const Identity& identity,
+                                  absl::string_view key, bool writes) const {
+  return scripts != nullptr
+             ? scripts->CheckPermission(identity, key, writes)
+             : redis::CheckPermission(*backend, identity, key, writes);
+}
+
+void KeyContext::Run() {
+  pass_.adds = pass_.adds || call_.adds;
+  keys().BeginCommand(call_.may_write ? nullptr : &pass_.lookups);
+  call_.handler(*this);
+  keys().EndCommand();
+  if (!keys().fault().empty()) {
+    pass_.abort = absl::StrCat("ERR ", keys().fault());
+  }
+}
+
+kv::Collection* KeyContext::Open(size_t n, kv::ValueType type) {
+  kv::Collection* const all = keys().Open(Key(n), type, Random());
+  if (all == nullptr) reply_.Error(kWrongType);
+  return all;
+}
+
+uint64_t KeyContext::PartOfRemoval(kv::Collection& all,
+                                   kv::Collection::Span span) const {
+  return call_.removed ? all.CountErasable(span) : span.count;
+}
+
+void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {
+  reply_.Ok();  // is not sent, but each job of a Lua process must have a reply
+  pass_.rest = call_;
+  pass_.rest->arguments = std::move(rest);
+  pass_.rest->removed = removed_before() + removed;
+}
+
+bool KeyContext::Is(size_t n, absl::string_view word) const {
+  return absl::EqualsIgnoreCase((*this)[n], word);
+}
+
+std::string KeyContext::name() const {
+  return absl::AsciiStrToLower((*this)[0]);
+}
+
+bool KeyContext::CheckNewKey(size_t n) const {
+  return ReplyUnlessOk(ValidateKey(*pass_.options, call_.database, (*this)[n]),
+                       reply_);
+}
+
+bool KeyContext::CheckValueSize(size_t bytes) const {
+  return ReplyUnlessOk(
+      kv::ValidateSizes(1, bytes,
+                        {.max_value_bytes = pass_.options->max_value_bytes}),
+      reply_);
+}
+
+bool KeyContext::CheckString(const Value* value) const {
+  if (value == nullptr || value->type == kv::ValueType::kBytes) return true;
+  reply_.Error(kWrongType);
+  return false;
+}
+
+bool KeyContext::ReadAtLeast(size_t n, int64_t least, absl::string_view error,
+                             int64_t* number) const {
+  const std::optional<int64_t> parsed = ParseInteger((*this)[n]);
+  *number = parsed.value_or(0);
+  return (parsed && *parsed >= least) || Fail(error);
+}
+
+bool KeyContext::ReadInteger(size_t n, int64_t* number) const {
+  const std::optional<int64_t> parsed = ParseInteger((*this)[n]);
+  if (!parsed) reply_.Error(kNotAnInteger);
+  *number = parsed.value_or(0);
+  return parsed.has_value();
+}
+
+}  // namespace kv739::redis
