@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/key_scope.h"
-#include "client/rejection.h"
 #include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
 #include "kv/request/feed.h"
@@ -367,6 +366,7 @@ void Engine::FinishFailed(const OperationPtr& operation, kv::Code code,
                           std::string message) {
   kv::Result result = kv::Failure(code, std::move(message));
   result.cause = operation->refusal;
+  result.subcode = operation->last_subcode;
   // The engine retries every other kWrongGroup.
   result.settled = code == kv::Code::kWrongGroup;
   if (const WriteIdentity& id = operation->identity;
@@ -390,6 +390,7 @@ bool Engine::FinishIfAbandoned(const OperationPtr& operation) {
 
 void Engine::Note(Operation* operation, NodeIndex node, std::string problem) {
   operation->last_problem = std::move(problem);
+  operation->last_subcode = kv::Subcode::kNone;
   auto& troubled = operation->troubled;
   troubled.erase(std::remove(troubled.begin(), troubled.end(), node),
                  troubled.end());
@@ -428,7 +429,7 @@ std::string Engine::Rejection(raft::GroupId group, bool redirected) {
     const NodeQueue& queue = QueueOf(node);
     if (queue.connected && !redirected) return "";
     if (message.empty() && !queue.rejection.empty()) {
-      message = absl::StrCat(kRejected, queue.rejection, " [",
+      message = absl::StrCat("connection rejected: ", queue.rejection, " [",
                              router_.AddressOf(node), "]");
     }
   }
@@ -457,6 +458,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
     if (std::string rejection =
             Rejection(operation->group, tried->refusal == kv::Code::kNotLeader);
         !rejection.empty()) {
+      operation->last_subcode = kv::Subcode::kConnectionRejected;
       FinishFailed(operation, kv::Code::kDenied, std::move(rejection));
       return;
     }

@@ -131,7 +131,7 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   // Otherwise another try is under way or a pause is, and the refusal of this
   // one has only taken its doubt away.
   if (operation->phase != Phase::kTrying || !newest) return;
-  if (answer.session_full && identity.session != 0 &&
+  if (answer.subcode == kv::Subcode::kSessionFull && identity.session != 0 &&
       !operation->IsCallersSession()) {
     const std::optional<kv::Sequence> last_floor = CloseFullSession(identity);
     // Other groups may take part in a transaction.
@@ -187,6 +187,10 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
                        const WriteIdentity& identity, kv::Result answer) {
   Note(operation.get(), node,
        absl::StrCat(router_.AddressOf(node), ": ", answer.message));
+  operation->last_subcode =
+      answer.subcode != kv::Subcode::kNone
+          ? answer.subcode
+          : kv::SubcodeOfReleasedServer(answer.code, answer.message);
   switch (answer.code) {
     case kv::Code::kNotLeader: {
       const bool named =
@@ -214,7 +218,8 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
     case kv::Code::kUnknown:
       // The server that runs it enforces its own limits. If that server hangs
       // next, there must be time to ask its successor.
-      if (answer.message == kv::kBatchIsRunning && InDoubt(*operation)) {
+      if (operation->last_subcode == kv::Subcode::kBatchIsRunning &&
+          InDoubt(*operation)) {
         operation->deadline =
             std::max(operation->deadline, now_ + 2 * kFirstTryTimeout);
       }

@@ -71,6 +71,7 @@ class Operation {
   // Why the last attempt failed. Only in IsAbandoned(), or once it has
   // finished.
   const std::string& LastProblem() const { return last_problem; }
+  kv::Subcode LastSubcode() const { return last_subcode; }
 
   // What the C calls return for `result`: 0, 1 or a KV739_E_ code.
   int code() const;
@@ -146,6 +147,7 @@ class Operation {
   Instant try_timeout = 0;  // of the current try
   Instant next_step = kNever;
   std::string last_problem;
+  kv::Subcode last_subcode = kv::Subcode::kNone;  // of that problem
   // Nodes that had one, the last at the end; some of them when they are many.
   absl::InlinedVector<NodeIndex, 4> troubled;
   TimerWheel<Operation>::Hook hook;

@@ -12,8 +12,6 @@
 
 namespace kv739::client {
 
-// Begins the message of an operation whose connections were rejected.
-inline constexpr absl::string_view kRejected = "connection rejected: ";
 // gRPC does not say why a connection failed, so its callers learn the reason
 // from a get of this key, which is given this long.
 inline constexpr absl::string_view kProbeKey = "kv739_ping";

@@ -198,7 +198,7 @@ absl::Status SessionTable::RestoreRecord(absl::string_view key,
     Session session;
     SessionHeader header;
     if (!DecodeSessionRecord(value, &header, &answers)) {
-      return bad("malformed session");
+      return Damaged(group_, "session");
     }
     session.floor = header.floor;
     session.owner = header.owner;
@@ -219,7 +219,7 @@ absl::Status SessionTable::RestoreRecord(absl::string_view key,
   if (name.kind == SessionRecordKey::Kind::kOldValue) return absl::OkStatus();
   Session& session = sessions_.back();
   if (!DecodeBlockRecord(value, &answers)) {
-    return bad("malformed block of stored responses");
+    return Damaged(group_, "block of stored responses");
   }
   uint64_t bytes = answers.size() * kAnswerCost;
   for (const Answer& answer : answers) bytes += answer.old_size;

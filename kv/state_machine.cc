@@ -796,7 +796,7 @@ absl::StatusOr<std::vector<GroupId>> StateMachine::List(const Engine& engine) {
     GroupId group;
     // The first key of a whole group is its meta record.
     if (!ParseGroup(first, &group) || first != MetaKey(group)) {
-      return absl::DataLossError("a key that belongs to no group");
+      return UndecodableError("a key that belongs to no group");
     }
     groups.push_back(group);
     next = group + 1;

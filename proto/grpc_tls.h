@@ -24,6 +24,8 @@ inline constexpr char kRequesterMetadata[] = "kv739-asker-bin";
 // server of another one rejects the call, with its own in a trailer of this
 // name.
 inline constexpr char kClusterMetadata[] = "kv739-cluster";
+// A server that waits for the first start rejects calls with this trailer.
+inline constexpr char kNotStartedMetadata[] = "kv739-not-started";
 
 // How servers are reached: each has to have the role of a node, whatever it is
 // called.

@@ -72,8 +72,12 @@ void CopyResult(const InFlight& call, absl::Duration timeout, Rpc* rpc) {
   rpc->tls = call.status.ok() && UsedTls(call.context);
   rpc->state = call.channel->GetState(false);
   rpc->error = ErrorOf(call.context);
-  rpc->stranger =
-      call.context.GetServerTrailingMetadata().count(kClusterMetadata) > 0;
+  const auto& trailers = call.context.GetServerTrailingMetadata();
+  rpc->stranger = trailers.contains(kClusterMetadata);
+  rpc->subcode = trailers.contains(kNotStartedMetadata)
+                     ? kv::Subcode::kNotStarted
+                     : kv::SubcodeOfReleasedServer(kv::Code::kUnavailable,
+                                                   rpc->status.message());
 }
 
 // A server that is down cannot say that the file calls it otherwise. A line
@@ -177,7 +181,7 @@ std::string RejectionOf(const std::vector<ServerAnswer>& servers,
   }
   if (!suspected) return denial;
   std::string reason = probe();
-  return absl::StartsWith(reason, client::kRejected) ? reason : denial;
+  return reason.empty() ? denial : reason;
 }
 
 const std::string& ClusterClient::ReachedAs(const std::string& address) const {
@@ -359,6 +363,7 @@ void ClusterClient::AskServers(absl::Duration each,
   for (size_t i = 0; i < maps.size(); ++i) {
     ServerAnswer& server = (*servers)[i];
     server.status = calls[2 * i].status;
+    server.subcode = calls[2 * i].subcode;
     server.tls = calls[2 * i].tls;
     server.moves.assign(maps[i].moves().begin(), maps[i].moves().end());
     // Without its map, nothing shows which cluster it belongs to.

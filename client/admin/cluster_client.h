@@ -26,6 +26,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_identity.h"
 #include "kv/cluster/dns_name.h"
+#include "kv/request/request.h"
 #include "kv739/v1/admin.pb.h"
 #include "kv739/v1/cluster.pb.h"
 #include "kv739/v1/kv.pb.h"
@@ -44,6 +45,7 @@ struct ServerAnswer {
   std::optional<kv::ClusterIdentity> cluster = {};  // of that map
   // It belongs to another cluster, so `status` says that it is unavailable.
   bool stranger = false;
+  kv::Subcode subcode = kv::Subcode::kNone;  // of `status`
 };
 
 // The server runs, and does not accept the caller's credentials or role.
@@ -86,6 +88,7 @@ struct Rpc {
   // Results.
   absl::Status status = {};  // see Shorten()
   bool tls = false;          // the response came over TLS
+  kv::Subcode subcode = kv::Subcode::kNone;
   // Of the connection when the call ended.
   grpc_connectivity_state state = GRPC_CHANNEL_IDLE;
   std::optional<v1::Error> error = {};  // why the server rejected a scan
@@ -246,7 +249,8 @@ inline bool IsTransient(const absl::Status& status) {
 
 // If no server responded because the cluster rejects this client, the reason;
 // otherwise "". gRPC does not say why a connection failed, so `probe` may be
-// called: it gets kProbeKey through lib739kv and returns the error message.
+// called: it gets kProbeKey through lib739kv, and returns the error message if
+// its subcode is kConnectionRejected, or else "".
 std::string RejectionOf(const std::vector<ServerAnswer>& servers,
                         absl::FunctionRef<std::string()> probe);
 

@@ -87,7 +87,9 @@ bool Servers::RejectsClient(std::string* message) {
     probe->deadline =
         client_->DeadlineIn(std::min(timeout_ms_, kProbeTimeoutMs));
     client_->SubmitAndWait(probe);
-    return probe->result.message;
+    return probe->result.subcode == kv::Subcode::kConnectionRejected
+               ? probe->result.message
+               : "";
   });
   if (rejection.empty()) return false;
   *message = std::move(rejection);

@@ -9,7 +9,7 @@ namespace {
 
 thread_local std::string last_message;
 thread_local int last_code = KV739_OK;
-thread_local int last_reason = KV739_REASON_NONE;
+thread_local kv739::kv::Code last_reason = kv739::kv::Code::kOk;
 thread_local std::vector<kv739::kv::Code> last_item_reasons;
 
 int ReasonOf(kv739::kv::Code code) {
@@ -24,10 +24,12 @@ namespace kv739::client {
 int Fail(int code, std::string message, kv::Code reason) {
   last_message = std::move(message);
   last_code = code;
-  last_reason = ReasonOf(reason);
+  last_reason = reason;
   last_item_reasons.clear();
   return code;
 }
+
+kv::Code LastReason() { return last_reason; }
 
 void NoteItemReasons(std::vector<kv::Code> reasons) {
   last_item_reasons = std::move(reasons);
@@ -87,7 +89,7 @@ const char* kv739_last_error(void) { return last_message.c_str(); }
 
 int kv739_last_error_code(void) { return last_code; }
 
-int kv739_last_error_reason(void) { return last_reason; }
+int kv739_last_error_reason(void) { return ReasonOf(last_reason); }
 
 int kv739_last_error_reason_at(size_t index) {
   return index < last_item_reasons.size() ? ReasonOf(last_item_reasons[index])

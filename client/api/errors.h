@@ -14,6 +14,8 @@ namespace kv739::client {
 
 // Notes why a call failed, for kv739_last_error(); returns `code`.
 int Fail(int code, std::string message, kv::Code reason = kv::Code::kOk);
+// Returns the `reason` of this thread's last Fail().
+kv::Code LastReason();
 // After Fail() for a batch: the result code of each item.
 void NoteItemReasons(std::vector<kv::Code> reasons);
 

@@ -228,8 +228,20 @@ bool DecodeNumberPair(absl::string_view bytes, NumberPair* out) {
          in.Fixed64(&out->second) && in.done();
 }
 
+constexpr char kUndecodablePayload[] = "kv739/undecodable";
+
+absl::Status UndecodableError(absl::string_view message) {
+  absl::Status status = absl::DataLossError(message);
+  status.SetPayload(kUndecodablePayload, absl::Cord());
+  return status;
+}
+
+bool IsUndecodable(const absl::Status& status) {
+  return status.GetPayload(kUndecodablePayload).has_value();
+}
+
 absl::Status Damaged(GroupId group, absl::string_view what) {
-  return absl::DataLossError(
+  return UndecodableError(
       absl::StrCat("group ", group.value(), ": corrupt or malformed ", what));
 }
 

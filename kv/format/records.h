@@ -126,7 +126,11 @@ using NumberPair = std::pair<uint64_t, uint64_t>;
 std::string EncodeNumberPair(NumberPair numbers);
 bool DecodeNumberPair(absl::string_view bytes, NumberPair* out);
 
-// DATA_LOSS for a record that does not decode.
+// Returns DATA_LOSS for a record that was read intact but does not decode, so
+// that a newer version may have written it.
+absl::Status UndecodableError(absl::string_view message);
+bool IsUndecodable(const absl::Status& status);
+// UndecodableError() for a record of `group`.
 absl::Status Damaged(raft::GroupId group, absl::string_view what);
 // From the result of reading MetaKey(); NOT_FOUND if there is no such group.
 absl::StatusOr<Meta> ReadMeta(raft::GroupId group,

@@ -13,6 +13,9 @@
 namespace kv739::kv {
 namespace {
 
+// Clients of this feature level get the subcodes of errors.
+constexpr uint32_t kSubcodeLevel = 13;
+
 // Flags of a request.
 constexpr uint8_t kStaleFlag = 1;
 constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind write
@@ -363,11 +366,14 @@ namespace {
 // `append_value` appends `result.value` with its length.
 void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
                   absl::FunctionRef<void()> append_value) {
-  const bool details = client_level >= kDataModelLevel && result.ok() &&
-                       (result.page || result.expiry != 0);
+  const bool details = result.ok() ? client_level >= kDataModelLevel &&
+                                         (result.page || result.expiry != 0)
+                                   : client_level >= kSubcodeLevel &&
+                                         result.subcode != Subcode::kNone;
   const bool range = result.page && result.page->method;
-  const bool found = result.code == Code::kSequenceRefused ? result.session_full
-                                                           : result.found;
+  const bool found = result.code == Code::kSequenceRefused
+                         ? result.subcode == Subcode::kSessionFull
+                         : result.found;
   const bool types =
       client_level >= kValueTypeLevel && result.ok() && HasTypes(result);
   out->push_back(static_cast<char>(
@@ -383,6 +389,7 @@ void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
     AppendBytes(out, result.message);
     AppendBytes(out, result.leader);
     AppendVarint(out, result.map_epoch);
+    if (details) out->push_back(static_cast<char>(result.subcode));
   } else if (result.page) {
     AppendPage(*result.page, out);
     if (details) AppendPageDetails(*result.page, out);
@@ -428,17 +435,19 @@ bool ReadResult(Reader* in, Result* result) {
   if (!in->Byte(&code) || !in->Byte(&flags) || !in->Varint(&result->tag)) {
     return false;
   }
+  const bool details = (flags & kDetailsFlag) != 0;
   if (code != 0) {
     result->code = CodeFromWire(code);
     result->settled = (flags & kSettledFlag) != 0;
-    result->session_full =
-        result->code == Code::kSequenceRefused && (flags & kFoundFlag) != 0;
+    if (result->code == Code::kSequenceRefused && (flags & kFoundFlag) != 0) {
+      result->subcode = Subcode::kSessionFull;
+    }
     return ReadString(in, &result->message) &&
-           ReadString(in, &result->leader) && in->Varint(&result->map_epoch);
+           ReadString(in, &result->leader) && in->Varint(&result->map_epoch) &&
+           (!details || in->Byte(reinterpret_cast<uint8_t*>(&result->subcode)));
   }
   result->found = (flags & kFoundFlag) != 0;
   result->swapped = (flags & kSwappedFlag) != 0;
-  const bool details = (flags & kDetailsFlag) != 0;
   const bool types = (flags & kTypesFlag) != 0;
   if ((flags & kPageFlag) != 0) {
     result->page = std::make_shared<ScanPage>();

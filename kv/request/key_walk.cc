@@ -3,7 +3,6 @@
 #include <memory>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -35,8 +34,7 @@ bool KeyDeletion::Add(const Result& result) {
   // While a server is down, the cluster may stay below its level.
   const bool lacks_transactions =
       result.code == Code::kUnsupported ||
-      (result.code == Code::kTimeout &&
-       absl::StrContains(result.message, kNeedsLevel));
+      (result.code == Code::kTimeout && result.subcode == Subcode::kNeedsLevel);
   if (lacks_transactions && max_keys_ > 1) {
     max_keys_ = 1;
     return true;

@@ -9,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/collection/root.h"
 #include "kv/request/backup.h"
@@ -19,6 +20,8 @@
 
 namespace kv739::kv {
 namespace {
+
+constexpr char kNeedsLevel[] = " needs feature level ";
 
 template <typename... Parts>
 absl::Status InvalidRequest(const Parts&... parts) {
@@ -177,11 +180,24 @@ absl::Span<const Label> AllLabels() {
   return *labels;
 }
 
-Result Failure(Code code, std::string message) {
+Result Failure(Code code, std::string message, Subcode subcode) {
   Result result;
   result.code = code;
+  result.subcode = subcode;
   result.message = std::move(message);
   return result;
+}
+
+Subcode SubcodeOfReleasedServer(Code code, absl::string_view message) {
+  const auto says = [&](Code with, absl::string_view words) {
+    return code == with && absl::StrContains(message, words);
+  };
+  using enum Code;
+  if (says(kOverloaded, "the disk is full")) return Subcode::kDiskFull;
+  if (says(kOverloaded, kBatchIsRunning)) return Subcode::kBatchIsRunning;
+  if (says(kUnavailable, kNeedsLevel)) return Subcode::kNeedsLevel;
+  if (says(kUnavailable, "not started yet")) return Subcode::kNotStarted;
+  return Subcode::kNone;
 }
 
 Code CodeFromWire(int number) {

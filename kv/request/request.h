@@ -198,6 +198,21 @@ struct TransactionResult {
   uint64_t bytes() const;  // in memory, which is more than encoded
 };
 
+// Tells errors with the same Code apart, so that no caller reads their
+// messages. Frames carry these numbers, so a new one goes at the end.
+enum class Subcode : uint8_t {
+  kNone,
+  // With kSequenceRefused: the session has no answer for this write, and no
+  // room for one until its floor rises.
+  kSessionFull,
+  kDiskFull,            // with kOverloaded: new data is rejected
+  kNeedsLevel,          // the cluster's feature level is too low
+  kBatchIsRunning,      // with kOverloaded: a Redis batch cannot be settled yet
+  kResultDropped,       // with kOverloaded: no memory was free for a read
+  kNotStarted,          // the server is waiting for the cluster's first start
+  kConnectionRejected,  // with kDenied: TLS or the credentials were rejected
+};
+
 // Of a get, the item that was read. Of a write, the version that it got, and
 // the value that it replaced or as ActionRow::returns_new_value says. If a
 // condition failed, the key's value and version. The answers to IsForGroup()
@@ -222,10 +237,8 @@ struct Result : Item {
   std::string leader;  // host:port, with kNotLeader, if it is known
   raft::GroupId group = raft::kNoGroup;
   uint64_t map_epoch = 0;
-  bool settled = false;  // with kWrongGroup: see kv739.v1.Error
-  // With kSequenceRefused: the session has no answer for this write, and no
-  // room for one until its floor rises.
-  bool session_full = false;
+  bool settled = false;              // with kWrongGroup: see kv739.v1.Error
+  Subcode subcode = Subcode::kNone;  // a client's error has its last attempt's
   Code cause = Code::kOk;  // of a client's error: what a server said last
 
   bool ok() const { return code == Code::kOk; }
@@ -235,7 +248,11 @@ struct Result : Item {
   }
 };
 
-Result Failure(Code code, std::string message);
+Result Failure(Code code, std::string message,
+               Subcode subcode = Subcode::kNone);
+// Derives the subcode from the message, because servers up to 0.4.0 send none.
+// Their clients match the same words, so servers must keep sending them.
+Subcode SubcodeOfReleasedServer(Code code, absl::string_view message);
 // kUnknown for an error that only a newer server knows.
 Code CodeFromWire(int number);
 // Clients get no number that is newer than their feature level.
@@ -278,7 +295,6 @@ inline constexpr char kBatchIsRunning[] = "the commands are still running";
 
 // The start of the message for a step that the cluster cannot execute yet.
 std::string NeedsLevel(const Request& request);
-inline constexpr char kNeedsLevel[] = " needs feature level ";
 
 }  // namespace kv739::kv
 

@@ -5,7 +5,6 @@
 
 #include <tuple>
 
-#include "absl/strings/match.h"
 #include "kv/base/fields.h"
 #include "kv/request/request.h"
 
@@ -40,7 +39,7 @@ struct UnknownWrite {
     return result.ok() || result.code == kSessionUnknown ||
            (result.code == kWrongGroup && result.settled) ||
            (result.code == kSequenceRefused &&
-            !absl::StrContains(result.message, "the session is full"));
+            result.subcode != Subcode::kSessionFull);
   }
 };
 

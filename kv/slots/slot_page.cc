@@ -273,10 +273,7 @@ absl::StatusOr<std::shared_ptr<const SlotTable>> ReadSlotTable(
   if (!found.ok()) return found.status();
   if (!*found) return nullptr;
   absl::StatusOr<SlotTable> table = DecodeSlotTable(record);
-  if (!table.ok()) {
-    return absl::DataLossError(
-        absl::StrCat("group ", group.value(), ": ", table.status().message()));
-  }
+  if (!table.ok()) return Damaged(group, "slot table");
   return std::make_shared<const SlotTable>(*std::move(table));
 }
 

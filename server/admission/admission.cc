@@ -40,7 +40,7 @@ Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
   }
   const std::vector<std::string> old =
       admission.levels.Below(admission.map, operation.level());
-  return RejectInGroup(
+  Rejection rejection = RejectInGroup(
       operation,
       old.empty() || kv::FitsOperationsFrame(operation)
           ? kv::Code::kUnavailable
@@ -48,6 +48,8 @@ Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
       absl::StrCat(kv::NeedsLevel(operation), ": upgrade ",
                    old.empty() ? "all servers, and start those that are down"
                                : absl::StrJoin(old, ", ")));
+  rejection->subcode = kv::Subcode::kNeedsLevel;
+  return rejection;
 }
 
 Rejection ClosedKeysRule(const Admission& admission, Operation& operation) {

@@ -16,7 +16,7 @@ namespace kv739::server {
 void DieOf(const absl::Status& status) {
   LogError(EventType::kServer,
            "fatal error, exiting without acknowledging further requests: ",
-           status.ToString());
+           status.ToString(absl::StatusToStringMode::kWithNoExtraData));
   ExitAtOnce(ExitCodeOf(status));
 }
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/format/records.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 
@@ -12,10 +13,9 @@ namespace {
 
 constexpr uint64_t kReadBytes = 8 << 20;  // of the log at once
 constexpr char kDamagePayload[] = "kv739/store-damage";
-// In errors of RocksDB and of kv/ about what a newer version may have written.
-constexpr absl::string_view kMayBeNewer[] = {
-    "newer version", "unsupported format_version", "malformed",
-    "belongs to no group"};
+// RocksDB reports a file of a newer release as corrupt, in these words.
+constexpr absl::string_view kNewerRocksDb[] = {"newer version",
+                                               "unsupported format_version"};
 
 // Reads (applied, last] into `state->entries`.
 absl::Status ReadUnapplied(wal::Wal* wal, raft::GroupId group,
@@ -277,8 +277,8 @@ absl::StatusOr<std::vector<HostedReplica>> LoadReplicas(
 }
 
 absl::Status MarkStoreDamage(absl::Status status) {
-  if (!absl::IsDataLoss(status)) return status;
-  for (const absl::string_view newer : kMayBeNewer) {
+  if (!absl::IsDataLoss(status) || kv::IsUndecodable(status)) return status;
+  for (const absl::string_view newer : kNewerRocksDb) {
     if (absl::StrContains(status.message(), newer)) return status;
   }
   status.SetPayload(kDamagePayload, absl::Cord());

@@ -60,7 +60,7 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
       break;
     case kv::ApplyCode::kSessionWindow:
       reply.code = kv::Code::kSequenceRefused;
-      reply.session_full = true;
+      reply.subcode = kv::Subcode::kSessionFull;
       reply.message = absl::StrCat(
           "the session is full: the sequence is more than ", kv::kSessionWindow,
           " above the floor, or its unacknowledged answers hold ",

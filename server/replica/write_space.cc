@@ -34,14 +34,15 @@ bool WriteQueue::RefuseIfFull(Operation& write, Turn& turn) {
   const auto full = std::ranges::count_if(
       voters, [&](raft::NodeId voter) { return conditions.IsLow(voter); });
   if (!turn.disk_low && 2 * full < std::ssize(voters)) return false;
-  replica_.Refuse(
+  kv::Result rejection = replica_.Refusal(
       write, kv::Code::kOverloaded,
       turn.disk_low
           ? replica_.loop->space->Describe()
           : absl::StrCat(kv::kDiskIsFull, " on ", full,
                          " servers of this group; only reads and deletes are "
-                         "accepted"),
-      turn);
+                         "accepted"));
+  rejection.subcode = kv::Subcode::kDiskFull;
+  turn.Answer(write, std::move(rejection));
   return true;
 }
 

@@ -9,12 +9,10 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/client.h"
 #include "kv/base/invariant.h"
 #include "kv/base/plural.h"
-#include "kv/store/space_ledger.h"
 #include "server/auth/session_caller.h"
 #include "server/request/local_link.h"
 
@@ -146,7 +144,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   void Answer() {
     KV739_KV_CHECK(!std::exchange(answered_, true), "a call is answered twice");
     if (result.code == kv::Code::kTimeout && EndsAtFullDisk()) {
-      result = kv::Failure(kv::Code::kOverloaded, LastProblem());
+      result = kv::Failure(kv::Code::kOverloaded, LastProblem(), LastSubcode());
     }
     result.label = kv::Label::Of(request);
     result.group = request.group;
@@ -170,7 +168,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
   // A retry would hold up the reads and deletes of the same Redis connection.
   bool EndsAtFullDisk() const {
-    return of_redis && absl::StrContains(LastProblem(), kv::kDiskIsFull);
+    return of_redis && LastSubcode() == kv::Subcode::kDiskFull;
   }
 
   const bool of_watch;

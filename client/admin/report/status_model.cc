@@ -618,7 +618,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
                                          answers.servers.size(), ")"));
     const size_t waiting =
         std::ranges::count_if(answers.servers, [](const ServerAnswer& server) {
-          return absl::StrContains(server.status.message(), "not started yet");
+          return server.subcode == kv::Subcode::kNotStarted;
         });
     if (waiting > 0) {
       absl::StrAppend(&view.problems.back(), ", but ", waiting,

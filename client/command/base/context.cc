@@ -6,6 +6,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "client/api/requests.h"
 #include "client/command/base/output.h"
 #include "client/rejection.h"
 #include "kv/cluster/default_server.h"
@@ -115,21 +116,22 @@ std::string Context::ExpiryWarning() const {
                       "; renew it");
 }
 
+std::string Context::ConnectionRejection() {
+  const absl::StatusOr<kv739_client*> data = Data();
+  if (!data.ok()) return "";
+  const int timeout_ms =
+      options.timeout_ms > 0
+          ? std::min(options.timeout_ms, client::kProbeTimeoutMs)
+          : client::kProbeTimeoutMs;
+  kv::Result result;
+  client::Execute(*data, {{kv::Action::kGet, std::string(client::kProbeKey)}},
+                  timeout_ms, &result);
+  return result.subcode == kv::Subcode::kConnectionRejected ? kv739_last_error()
+                                                            : "";
+}
+
 std::string Context::Rejection(const std::vector<ServerAnswer>& servers) {
-  return admin::RejectionOf(servers, [this]() -> std::string {
-    const absl::StatusOr<kv739_client*> data = Data();
-    if (!data.ok()) return "";
-    const int timeout_ms =
-        options.timeout_ms > 0
-            ? std::min(options.timeout_ms, client::kProbeTimeoutMs)
-            : client::kProbeTimeoutMs;
-    kv739_result* result = nullptr;
-    const int code =
-        kv739_client_get(*data, client::kProbeKey.data(),
-                         client::kProbeKey.size(), timeout_ms, &result);
-    kv739_result_free(result);
-    return code == KV739_E_DENIED ? kv739_last_error() : "";
-  });
+  return admin::RejectionOf(servers, [this] { return ConnectionRejection(); });
 }
 
 int Context::FailUnanswered(const ClusterAnswers& answers,

@@ -60,6 +60,9 @@ class Context {
   // After Cluster(): a warning if this client's certificate, or a CA above it,
   // expires soon. Otherwise "".
   std::string ExpiryWarning() const;
+  // Connects with lib739kv, and returns why TLS or the credentials were
+  // rejected, or "". May take a second.
+  std::string ConnectionRejection();
   // If none of `servers` has answered because they do not let this client in:
   // why, in the words of lib739kv. Otherwise "". May take a second.
   std::string Rejection(const std::vector<ServerAnswer>& servers);

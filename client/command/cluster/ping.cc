@@ -4,7 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/command/base/interrupt.h"
@@ -144,10 +143,9 @@ int Ping(Context& context, const PingArguments& arguments) {
     } else {
       stats.Lost();
       // Further pings do not help a client that the cluster rejects.
-      if (i == 0) {
-        const std::string rejection =
-            (*servers)->Rejection({{address, status, {}}});
-        if (absl::StartsWith(rejection, kv739::client::kRejected)) {
+      if (i == 0 && kv739::client::MayBeRejection(status)) {
+        const std::string rejection = (*servers)->ConnectionRejection();
+        if (!rejection.empty()) {
           context.Fail(kNo, prefix + rejection);
           break;
         }

@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "client/api/errors.h"
 #include "client/api/requests.h"
 #include "client/api/results.h"
 #include "client/command/base/handles.h"
@@ -18,7 +18,6 @@
 #include "client/command/keys/deletion.h"
 #include "client/command/keys/elements.h"
 #include "client/command/keys/listing.h"
-#include "kv/request/hash_roots.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/text.h"
 #include "kv/text/value_json.h"
@@ -458,8 +457,8 @@ int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
                                       *a.at_least, timeout_ms, &raw)
           : kv739_client_execute(*client, &request, timeout_ms, &raw);
   // Its elements and its time to live can still be shown.
-  if (code < 0 && a.output != "raw" &&
-      absl::StrContains(kv739_last_error(), kv::kHashIsNoValue)) {
+  if (code < 0 && a.output != "raw" && request.action == KV739_ACTION_GET &&
+      client::LastReason() == kv::Code::kValueTooLarge) {
     kv::Request get{{kv::Action::kGet, a.key}};
     get.extension = kv::Extend();
     kv::Result root;

@@ -52,7 +52,7 @@ class Group {
     if (!session.done.contains(out.identity.sequence) &&
         std::distance(session.done.lower_bound(session.floor),
                       session.done.end()) >= max_answers_) {
-      answer.session_full = true;
+      answer.subcode = kv::Subcode::kSessionFull;
       return Refused(answer, kv::Code::kSequenceRefused);
     }
     // A repeated write must be the same write, and gets the same answer.

@@ -407,6 +407,7 @@ TEST_F(EngineTest, ARejectedClientIsDeniedAndNotToldOfAnOutage) {
   EXPECT_THAT(put->result.message,
               ::testing::StartsWith("connection rejected: unknown token"));
   EXPECT_EQ(get->result.message, put->result.message);
+  EXPECT_EQ(get->result.subcode, kv::Subcode::kConnectionRejected);
   EXPECT_EQ(CodeOf(forwarded), KV739_E_UNAVAILABLE);
 
   const auto later = Submit(label::kGet, "k", kSecond);
@@ -492,7 +493,9 @@ TEST_F(EngineTest, ASlowRedisBatchStaysWithItsServerUntilThatHangs) {
     ASSERT_EQ(retry.node, first.node);
     EXPECT_TRUE(retry.out.settles);
     kv::Result running = Refuse(retry, kv::Code::kOverloaded);
-    running.message = kv::kBatchIsRunning;
+    // Released servers send only the message.
+    if (i < 5) running.message = "the commands are still running";
+    if (i >= 5) running.subcode = kv::Subcode::kBatchIsRunning;
     Deliver(retry, running);
   }
   Advance(310 * kMillisecond);
@@ -651,7 +654,7 @@ TEST_F(EngineTest, AForgottenSessionLeavesAWriteInDoubtUnknown) {
 kv::Result SessionIsFull(const Sent& sent) {
   return {.tag = sent.out.tag,
           .code = kv::Code::kSequenceRefused,
-          .session_full = true};
+          .subcode = kv::Subcode::kSessionFull};
 }
 
 TEST_F(EngineTest, AWriteInDoubtLeavesAFullSessionForANewOne) {

@@ -128,7 +128,7 @@ TEST(KeyWalk, DeletesSingleKeysWhileAServerThatIsDownKeepsTheLevelLow) {
   KeyWalk walk(KeyWalk::Kind::kDelete, ScanPageRequest({}));
   ASSERT_TRUE(walk.Add(PageOfKeys(2)));
   EXPECT_FALSE(walk.Add(Failure(Code::kTimeout, "no leader")));
-  ASSERT_TRUE(walk.Add(Failure(Code::kTimeout, NeedsLevel(walk.Next()))));
+  ASSERT_TRUE(walk.Add(Failure(Code::kTimeout, "", Subcode::kNeedsLevel)));
   EXPECT_EQ(walk.Next().action, Action::kDelete);
 }
 

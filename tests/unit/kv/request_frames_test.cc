@@ -7,6 +7,7 @@
 #include "kv/base/text_encoding.h"
 #include "kv/request/frames.h"
 #include "kv/request/range.h"
+#include "kv/store/space_ledger.h"
 #include "tests/support/requests.h"
 
 namespace kv739::kv {
@@ -173,6 +174,32 @@ TEST(RequestFrames, UnknownOptionsAndSeveralStepsAreMalformed) {
   }
 }
 
+TEST(RequestFrames, OnlyClientsOfLevel13GetSubcodes) {
+  for (const uint32_t level : {12, 13}) {
+    std::string bytes;
+    AppendResult(Failure(Code::kOverloaded, "", Subcode::kDiskFull), &bytes,
+                 level);
+    EXPECT_EQ(absl::BytesToHexString(bytes),
+              level == 12 ? "040000000000" : "04100000000002");
+    Reader in(bytes);
+    Result read;
+    ASSERT_TRUE(ReadResult(&in, &read) && in.done());
+    EXPECT_EQ(read.subcode, level == 12 ? Subcode::kNone : Subcode::kDiskFull);
+  }
+}
+
+TEST(RequestFrames, MessagesKeepTheWordsThatReleasesMatch) {
+  EXPECT_EQ(SubcodeOfReleasedServer(Code::kOverloaded, kDiskIsFull),
+            Subcode::kDiskFull);
+  EXPECT_EQ(SubcodeOfReleasedServer(Code::kOverloaded, kBatchIsRunning),
+            Subcode::kBatchIsRunning);
+  EXPECT_EQ(SubcodeOfReleasedServer(Code::kUnavailable,
+                                    NeedsLevel({{Action::kIncrement}})),
+            Subcode::kNeedsLevel);
+  EXPECT_EQ(SubcodeOfReleasedServer(Code::kDenied, kDiskIsFull),
+            Subcode::kNone);
+}
+
 TEST(RequestFrames, ResultsAreAsDocumented) {
   Result swapped{.tag = 9, .found = true, .swapped = true, .session = 2};
   swapped.item() = {"v", 1};
@@ -183,8 +210,9 @@ TEST(RequestFrames, ResultsAreAsDocumented) {
                      .map_epoch = 4,
                      .settled = true},
                     "030800016d016c04");
-  ExpectResultBytes({.code = Code::kSequenceRefused, .session_full = true},
-                    "080100000000");
+  ExpectResultBytes(
+      {.code = Code::kSequenceRefused, .subcode = Subcode::kSessionFull},
+      "080100000000");
   ExpectResultBytes(
       {.page = std::make_shared<ScanPage>(ScanPage{.entries = {{{"v", 1}, "k"}},
                                                    .more = true,

@@ -92,7 +92,9 @@ TEST_F(SpaceHostTest, ARemovalAcrossGroupsNeedsNoRoomAboveTheFullLine) {
   SetFree(kReserve - 1);
   kv::Request pops = Steps({Write(Action::kPut, KeyIn(0), "shorter"),
                             Write(Action::kPut, KeyIn(1), "shorter")});
-  EXPECT_THAT(Do(pops).message, ::testing::HasSubstr(kv::kDiskIsFull));
+  const kv::Result rejection = Do(pops);
+  EXPECT_THAT(rejection.message, ::testing::HasSubstr(kv::kDiskIsFull));
+  EXPECT_EQ(rejection.subcode, kv::Subcode::kDiskFull);
   pops.extension = kv::Extend({.only_removes = true});
   EXPECT_TRUE(Do(pops).ok());
 }

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "kv/cluster/cluster_map.h"
+#include "kv/format/records.h"
 #include "tests/support/fake_file_system.h"
 #include "tests/support/memory_engine.h"
 
@@ -82,6 +83,30 @@ TEST(ReplicaStoreTest, WhatATornWriteWasToReplaceIsNotCommitted) {
   // It was torn at different places.
   EXPECT_GT(ends.size(), 2u);
   EXPECT_GT(terms.size(), 1u);
+}
+
+// A newer version may have written it, so the store must not be quarantined.
+TEST(ReplicaStoreTest, ARecordThatDoesNotDecodeIsNotCorruption) {
+  const kv::ClusterMap map =
+      kv::InitialClusterMap(*kv::ParseClusterFile("h:1\nh:2\nh:3\n", "test"));
+  for (const std::string& key :
+       {kv::MetaKey(kFirstGroup), kv::ConfigurationKey(kFirstGroup),
+        kv::DirectoryKey(kFirstGroup), kv::SlotTableKey(kFirstGroup),
+        kv::ConfigurationKey(raft::GroupId(7))}) {
+    wal::FakeFileSystem files(false);
+    const auto engine = kv::NewMemoryEngine();
+    ASSERT_TRUE(CreateReplicas(engine.get(), OpenLog(&files).get(), map,
+                               map.nodes[0].id)
+                    .ok());
+    const auto batch = engine->NewBatch();
+    batch->Put(key, "?");
+    ASSERT_TRUE(engine->Apply(batch.get()).ok());
+    const absl::Status status =
+        LoadReplicas(engine.get(), OpenLog(&files).get(), "").status();
+    EXPECT_TRUE(absl::IsDataLoss(status)) << status;
+    EXPECT_FALSE(IsStoreDamage(status)) << status;
+  }
+  EXPECT_TRUE(IsStoreDamage(MarkStoreDamage(absl::DataLossError("checksum"))));
 }
 
 }  // namespace
