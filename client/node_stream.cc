@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "client/frame_codec.h"
-#include "client/grpc_call.h"
+#include "client/link/frame_codec.h"
+#include "client/link/grpc_call.h"
 #include "client/wire.h"
 #include "kv/cluster/cluster_file.h"
 #include "proto/grpc_channel.h"

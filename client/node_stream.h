@@ -23,8 +23,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "client/engine.h"
-#include "client/grpc_queue.h"
-#include "client/send_gate.h"
+#include "client/link/grpc_queue.h"
+#include "client/link/send_gate.h"
 
 namespace kv739::client {
 

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/link/rejection.h"
 #include "client/node_stream.h"
-#include "client/rejection.h"
 #include "client/wire.h"
 #include "kv/cluster/supervisor_protocol.h"
 

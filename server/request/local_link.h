@@ -10,7 +10,7 @@
 #include <functional>
 #include <memory>
 
-#include "client/link.h"
+#include "client/link/link.h"
 #include "server/membership/map_holder.h"
 #include "server/peer/poller.h"
 #include "server/request/call_forwarder.h"

@@ -15,7 +15,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "client/engine.h"
-#include "client/frame_codec.h"
+#include "client/link/frame_codec.h"
 #include "kv/base/invariant.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/request/frames.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "client/frame_codec.h"
+#include "client/link/frame_codec.h"
 #include "kv/net/frame.h"
 #include "kv/request/frames.h"
 #include "server/frontend/native/client_connection.h"

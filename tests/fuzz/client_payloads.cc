@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "client/frame_codec.h"
+#include "client/link/frame_codec.h"
 #include "kv/request/frames.h"
 #include "server/auth/requester.h"
 #include "tests/fuzz/fuzz.h"

@@ -8,7 +8,7 @@
 #include "absl/time/clock.h"
 #include "client/api/requests.h"
 #include "client/command/base/output.h"
-#include "client/rejection.h"
+#include "client/link/rejection.h"
 #include "kv/cluster/default_server.h"
 
 namespace kv739::command {

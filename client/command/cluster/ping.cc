@@ -10,7 +10,7 @@
 #include "client/command/base/options.h"
 #include "client/command/cluster/ping_stats.h"
 #include "client/command/commands.h"
-#include "client/rejection.h"
+#include "client/link/rejection.h"
 #include "kv/cluster/default_server.h"
 #include "kv/text/units.h"
 

@@ -16,7 +16,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "client/client.h"
-#include "client/frame_codec.h"
+#include "client/link/frame_codec.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "kv/net/frame.h"

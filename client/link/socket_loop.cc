@@ -1,4 +1,4 @@
-#include "client/socket_loop.h"
+#include "client/link/socket_loop.h"
 
 #include <poll.h>
 #include <sys/epoll.h>

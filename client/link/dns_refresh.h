@@ -1,7 +1,7 @@
 // Looks up a client's DNS name again after connections have failed: at most one
 // lookup at a time, and one per second. Never blocks. Not thread-safe.
-#ifndef KV739_CLIENT_DNS_REFRESH_H_
-#define KV739_CLIENT_DNS_REFRESH_H_
+#ifndef KV739_CLIENT_LINK_DNS_REFRESH_H_
+#define KV739_CLIENT_LINK_DNS_REFRESH_H_
 
 #include <future>
 #include <optional>
@@ -33,4 +33,4 @@ class DnsRefresh {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_DNS_REFRESH_H_
+#endif  // KV739_CLIENT_LINK_DNS_REFRESH_H_

@@ -1,4 +1,4 @@
-#include "client/grpc_queue.h"
+#include "client/link/grpc_queue.h"
 
 #include <grpc/grpc.h>
 #include <grpc/support/log.h>

@@ -1,17 +1,18 @@
-#include "client/map_fetch.h"
+#include "client/link/grpc_map_call.h"
 
 #include <chrono>
 #include <utility>
 
-#include "client/grpc_call.h"
+#include "client/link/grpc_call.h"
 #include "client/wire.h"
 #include "proto/grpc_clock.h"
 
 namespace kv739::client {
 
-MapFetch::MapFetch(const std::string& address,
-                   std::shared_ptr<grpc::Channel> channel,
-                   grpc::CompletionQueue* queue, std::function<void()> done)
+GrpcMapCall::GrpcMapCall(const std::string& address,
+                         std::shared_ptr<grpc::Channel> channel,
+                         grpc::CompletionQueue* queue,
+                         std::function<void()> done)
     : address_(address),
       channel_(std::move(channel)),
       queue_(queue),
@@ -22,19 +23,19 @@ MapFetch::MapFetch(const std::string& address,
   }
 }
 
-void MapFetch::Start() {
+void GrpcMapCall::Start() {
   ask_map_.rpc = Begin<v1::GetMapResponse>(channel_, kGetMap, &ask_map_.context,
                                            v1::GetMapRequest(), queue_);
   Give();
   ask_map_.rpc->Finish(&ask_map_.response, &ask_map_.status, this);
 }
 
-void MapFetch::Cancel() {
+void GrpcMapCall::Cancel() {
   ask_map_.context.TryCancel();
   ask_name_.context.TryCancel();
 }
 
-void MapFetch::Done(bool) {
+void GrpcMapCall::Done(bool) {
   if (ask_name_.rpc == nullptr) {
     if (ask_map_.status.ok()) map_ = ReadMap(ask_map_.response);
     const auto address = kv::Address::Parse(address_);
@@ -50,7 +51,7 @@ void MapFetch::Done(bool) {
   done();
 }
 
-void MapFetch::AskName() {
+void GrpcMapCall::AskName() {
   ask_name_.rpc = Begin<v1::GetStatusResponse>(
       channel_, kGetStatus, &ask_name_.context, v1::GetStatusRequest(), queue_);
   Give();

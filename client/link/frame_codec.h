@@ -1,7 +1,7 @@
 // Between the engine's batches and the payloads of frames
 // (kv/request/frames.h).
-#ifndef KV739_CLIENT_FRAME_CODEC_H_
-#define KV739_CLIENT_FRAME_CODEC_H_
+#ifndef KV739_CLIENT_LINK_FRAME_CODEC_H_
+#define KV739_CLIENT_LINK_FRAME_CODEC_H_
 
 #include <string>
 #include <vector>
@@ -25,4 +25,4 @@ bool DecodeAnswers(absl::string_view payload, std::vector<kv::Result>* answers);
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_FRAME_CODEC_H_
+#endif  // KV739_CLIENT_LINK_FRAME_CODEC_H_

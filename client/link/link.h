@@ -1,7 +1,7 @@
 // How a client reaches one server: by a socket (server_link.h), or directly if
 // the client runs inside that server. Threads: any.
-#ifndef KV739_CLIENT_LINK_H_
-#define KV739_CLIENT_LINK_H_
+#ifndef KV739_CLIENT_LINK_LINK_H_
+#define KV739_CLIENT_LINK_LINK_H_
 
 #include <cstdint>
 #include <memory>
@@ -63,4 +63,4 @@ class Link {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_LINK_H_
+#endif  // KV739_CLIENT_LINK_LINK_H_

@@ -12,8 +12,8 @@
 // hears OnBroken(), so nothing can be taken for a connection whose end was
 // already told. It also hears OnBroken() while a slow TLS handshake continues,
 // on which nothing has been sent.
-#ifndef KV739_CLIENT_SERVER_LINK_H_
-#define KV739_CLIENT_SERVER_LINK_H_
+#ifndef KV739_CLIENT_LINK_SERVER_LINK_H_
+#define KV739_CLIENT_LINK_SERVER_LINK_H_
 
 #include <memory>
 #include <mutex>
@@ -22,10 +22,10 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "client/engine.h"
-#include "client/link.h"
+#include "client/link/link.h"
+#include "client/link/rejection.h"
+#include "client/link/socket_loop.h"
 #include "client/node_stream.h"
-#include "client/rejection.h"
-#include "client/socket_loop.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/net/address_resolver.h"
 #include "kv/net/frame.h"
@@ -33,7 +33,7 @@
 
 namespace kv739::client {
 
-class MapFetch;
+class GrpcMapCall;
 
 class ServerLink final : public Link, private SocketLoop::Watcher {
  public:
@@ -131,9 +131,9 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   // Where TLS is preferred: how it is tried next.
   bool with_tls_ ABSL_GUARDED_BY(mutex_);
   bool grpc_starts_ ABSL_GUARDED_BY(mutex_) = false;
-  std::unique_ptr<MapFetch> map_fetch_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<GrpcMapCall> map_fetch_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_SERVER_LINK_H_
+#endif  // KV739_CLIENT_LINK_SERVER_LINK_H_

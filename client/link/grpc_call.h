@@ -1,7 +1,7 @@
 // gRPC calls by the names of their methods. The generated services would do the
 // same; their code for servers takes the compiler longer than this library.
-#ifndef KV739_CLIENT_GRPC_CALL_H_
-#define KV739_CLIENT_GRPC_CALL_H_
+#ifndef KV739_CLIENT_LINK_GRPC_CALL_H_
+#define KV739_CLIENT_LINK_GRPC_CALL_H_
 
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
@@ -32,4 +32,4 @@ std::unique_ptr<grpc::ClientAsyncResponseReader<Response>> Begin(
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_GRPC_CALL_H_
+#endif  // KV739_CLIENT_LINK_GRPC_CALL_H_

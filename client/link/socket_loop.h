@@ -1,7 +1,7 @@
 // Waits for sockets. Other threads may look beside the one that waits; an event
 // comes again as long as nobody has done what it is for.
-#ifndef KV739_CLIENT_SOCKET_LOOP_H_
-#define KV739_CLIENT_SOCKET_LOOP_H_
+#ifndef KV739_CLIENT_LINK_SOCKET_LOOP_H_
+#define KV739_CLIENT_LINK_SOCKET_LOOP_H_
 
 #include <cstdint>
 #include <mutex>
@@ -66,4 +66,4 @@ class SocketLoop {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_SOCKET_LOOP_H_
+#endif  // KV739_CLIENT_LINK_SOCKET_LOOP_H_

@@ -1,5 +1,5 @@
-#ifndef KV739_CLIENT_SEND_GATE_H_
-#define KV739_CLIENT_SEND_GATE_H_
+#ifndef KV739_CLIENT_LINK_SEND_GATE_H_
+#define KV739_CLIENT_LINK_SEND_GATE_H_
 
 #include <algorithm>
 #include <cstddef>
@@ -59,4 +59,4 @@ struct SendGate {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_SEND_GATE_H_
+#endif  // KV739_CLIENT_LINK_SEND_GATE_H_

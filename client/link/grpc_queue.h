@@ -2,8 +2,8 @@
 // Made when it is first needed, for servers that know no other way to data.
 //
 // It also keeps gRPC in use until the last of it is gone (client/fork.h).
-#ifndef KV739_CLIENT_GRPC_QUEUE_H_
-#define KV739_CLIENT_GRPC_QUEUE_H_
+#ifndef KV739_CLIENT_LINK_GRPC_QUEUE_H_
+#define KV739_CLIENT_LINK_GRPC_QUEUE_H_
 
 #include <grpcpp/alarm.h>
 #include <grpcpp/completion_queue.h>
@@ -66,4 +66,4 @@ class GrpcQueue {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_GRPC_QUEUE_H_
+#endif  // KV739_CLIENT_LINK_GRPC_QUEUE_H_

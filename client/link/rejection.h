@@ -1,7 +1,7 @@
 // Tells "not allowed" from "down", and words it once for the library and all
 // commands. Values, no threads.
-#ifndef KV739_CLIENT_REJECTION_H_
-#define KV739_CLIENT_REJECTION_H_
+#ifndef KV739_CLIENT_LINK_REJECTION_H_
+#define KV739_CLIENT_LINK_REJECTION_H_
 
 #include <string>
 
@@ -84,4 +84,4 @@ inline std::string ExplainRejection(Rejected what, absl::string_view reason) {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_REJECTION_H_
+#endif  // KV739_CLIENT_LINK_REJECTION_H_

@@ -1,4 +1,4 @@
-#include "client/frame_codec.h"
+#include "client/link/frame_codec.h"
 
 #include <algorithm>
 

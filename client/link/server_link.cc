@@ -1,4 +1,4 @@
-#include "client/server_link.h"
+#include "client/link/server_link.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -13,10 +13,10 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "client/fork.h"
-#include "client/frame_codec.h"
-#include "client/map_fetch.h"
+#include "client/link/frame_codec.h"
+#include "client/link/grpc_map_call.h"
+#include "client/link/send_gate.h"
 #include "client/now.h"
-#include "client/send_gate.h"
 #include "client/wire.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/net/frame.h"
@@ -399,13 +399,13 @@ void ServerLink::AskMap(Instant now) {
 }
 
 void ServerLink::AskMapByGrpc() {
-  MapFetch* fetch = nullptr;
+  GrpcMapCall* fetch = nullptr;
   {
     const std::lock_guard lock(mutex_);
     if (stopped_) return;
-    map_fetch_ = std::make_unique<MapFetch>(
+    map_fetch_ = std::make_unique<GrpcMapCall>(
         address_, grpc_->channel(), owner_->Grpc()->queue(), [this] {
-          std::unique_ptr<MapFetch> done;
+          std::unique_ptr<GrpcMapCall> done;
           {
             const std::lock_guard inner(mutex_);
             done = std::move(map_fetch_);

@@ -1,8 +1,8 @@
 // One question for the cluster map to one server, on a completion queue. Where
 // the map does not have the address that the server is reached at, the server
 // is asked for its name, too: clients may spell it otherwise.
-#ifndef KV739_CLIENT_MAP_FETCH_H_
-#define KV739_CLIENT_MAP_FETCH_H_
+#ifndef KV739_CLIENT_LINK_GRPC_MAP_CALL_H_
+#define KV739_CLIENT_LINK_GRPC_MAP_CALL_H_
 
 #include <grpcpp/grpcpp.h>
 
@@ -11,19 +11,20 @@
 #include <string>
 #include <utility>
 
-#include "client/grpc_call.h"
+#include "client/link/grpc_call.h"
 #include "client/node_stream.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv739/v1/cluster.pb.h"
 
 namespace kv739::client {
 
-class MapFetch : public Completion {
+class GrpcMapCall : public Completion {
  public:
   // `queue` outlives it. `done` is called once, on the queue's
   // thread, after Start(); it may destroy this.
-  MapFetch(const std::string& address, std::shared_ptr<grpc::Channel> channel,
-           grpc::CompletionQueue* queue, std::function<void()> done);
+  GrpcMapCall(const std::string& address,
+              std::shared_ptr<grpc::Channel> channel,
+              grpc::CompletionQueue* queue, std::function<void()> done);
 
   void Start();
   // Any thread, after Start(): `done` is called soon.
@@ -58,4 +59,4 @@ class MapFetch : public Completion {
 
 }  // namespace kv739::client
 
-#endif  // KV739_CLIENT_MAP_FETCH_H_
+#endif  // KV739_CLIENT_LINK_GRPC_MAP_CALL_H_

@@ -1,4 +1,4 @@
-#include "client/dns_refresh.h"
+#include "client/link/dns_refresh.h"
 
 #include <chrono>
 
