@@ -28,11 +28,6 @@ constexpr Instant kStandInPause = 1 * kMillisecond;
 // The same while it sleeps. Connections and calls to operators' services have
 // timers of gRPC's then, too.
 constexpr std::chrono::seconds kIdleLook(1);
-// More unfinished TLS handshakes than a group has servers to lose suggest
-// overload. A connection that is only for the map then waits for a while, and
-// none is opened for a hello.
-constexpr int kBusyHandshakes = 3;
-constexpr Instant kMaxMapDelay = 3000 * kMillisecond;
 // Lines for the program's log that may wait for it; more are left out.
 constexpr int kMaxLogLines = 256;
 // Calls in a row that make a caller one that is alone. Few threads in turn
@@ -324,10 +319,8 @@ void Client::Perform(Effects effects) {
   while (true) {
     for (NodeIndex node : effects.disconnect) LinkTo(node)->Disconnect();
     for (NodeIndex node : effects.send) LinkTo(node)->Pump();
-    if (!effects.connect.empty() && !HasManyHandshakes(/*or_spare=*/true)) {
-      for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
-    }
-    if (effects.fetch_map) FetchMap(*effects.fetch_map, Now() + kMaxMapDelay);
+    for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
+    if (effects.fetch_map) LinkTo(*effects.fetch_map)->AskMap(Now());
     if (client_of_thread != this) TellThoseThatWait(&effects);
     if (effects.done.empty()) return;
     {
@@ -448,20 +441,14 @@ bool Client::IsTickDue() {
 
 void Client::Tick() {
   Effects effects;
-  std::optional<std::pair<NodeIndex, Instant>> fetch;
   {
     const std::lock_guard lock(mutex_);
     ticked_ = Now();
-    fetch.swap(deferred_fetch_);
-    if (fetch) {
-      if (auto node = engine_.ExpediteMapFetch()) fetch.emplace(*node, ticked_);
-    }
     if (auto found = dns_.Poll(ticked_)) engine_.SetFileMap(*std::move(found));
     engine_.Tick(Now());
     FireTimers(ticked_);
     effects = TakeEffects();
   }
-  if (fetch) FetchMap(fetch->first, fetch->second);
   Perform(std::move(effects));
   for (Link* link : Links()) link->Tick(Now());
 }
@@ -623,10 +610,13 @@ std::optional<raft::GroupId> Client::FirstGroup(NodeIndex node) {
   return engine_.FirstGroup(node);
 }
 
-void Client::OnOtherLeader(NodeIndex node, raft::GroupId group,
-                           const std::string& leader) {
+void Client::OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
+                     std::optional<raft::GroupId> group,
+                     const std::string& leader) {
   TellEngine([&](Engine& engine) {
-    engine.OnOtherLeader(node, group, leader, Now());
+    engine.OnHello(node, cluster, Now());
+    if (group && !leader.empty())
+      engine.OnOtherLeader(node, *group, leader, Now());
   });
 }
 
@@ -637,35 +627,27 @@ void Client::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
   });
 }
 
-void Client::OnBroken(NodeIndex node, const std::string& why) {
-  if (options_.dns) {
+void Client::OnFailure(NodeIndex node, LinkFailure failure,
+                       const std::string& why) {
+  if (options_.dns && failure != LinkFailure::kRejected) {
     const std::lock_guard lock(mutex_);
     dns_.Request();
   }
-  TellEngine([&](Engine& engine) { engine.OnBroken(node, why, Now()); });
+  TellEngine(
+      [&](Engine& engine) { engine.OnBroken(node, why, Now(), failure); });
 }
 
-void Client::OnRejected(NodeIndex node, const std::string& why) {
-  TellEngine([&](Engine& engine) { engine.OnRejected(node, why, Now()); });
+ServerHealth Client::Health(NodeIndex node) {
+  const std::lock_guard lock(mutex_);
+  return engine_.router().health(node);
+}
+
+void Client::OnHandshake(NodeIndex node) {
+  const std::lock_guard lock(mutex_);
+  engine_.OnHandshake(node);
 }
 
 // ---- the map ----
-
-bool Client::HasManyHandshakes(bool or_spare) {
-  return std::ranges::count_if(Links(), [or_spare](Link* link) {
-           return link->InHandshake(or_spare);
-         }) >= kBusyHandshakes;
-}
-
-void Client::FetchMap(NodeIndex node, Instant latest) {
-  Link* const link = LinkTo(node);
-  if (Now() >= latest || link->IsOpen() ||
-      !HasManyHandshakes(/*or_spare=*/false)) {
-    return link->AskMap(Now());
-  }
-  const std::lock_guard lock(mutex_);
-  deferred_fetch_.emplace(node, latest);
-}
 
 kv::ClusterMap Client::KnownMap() {
   const std::lock_guard lock(mutex_);
@@ -710,11 +692,6 @@ void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
   }
   TellEngine(
       [&](Engine& engine) { engine.OnMap(std::move(map), Now(), name); });
-}
-
-void Client::OnHello(NodeIndex node,
-                     std::optional<kv::ClusterIdentity> cluster) {
-  TellEngine([&](Engine& engine) { engine.OnHello(node, cluster, Now()); });
 }
 
 }  // namespace kv739::client

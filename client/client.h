@@ -233,9 +233,6 @@ class Client final : public Runtime, private Link::Owner {
   // Timers may have changed: returns the thread to its short ticks.
   void NoteActivity() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void WakeIfAsleep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool HasManyHandshakes(bool or_spare);
-  // Asks `node` for the map: now, or from Tick() at `latest`.
-  void FetchMap(NodeIndex node, Instant latest) ABSL_LOCKS_EXCLUDED(mutex_);
   Link* LinkTo(NodeIndex node) ABSL_LOCKS_EXCLUDED(mutex_);
   std::vector<Link*> Links() ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -246,15 +243,16 @@ class Client final : public Runtime, private Link::Owner {
   void OnConnected(NodeIndex node) override;
   void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                  uint64_t map_epoch) override;
-  void OnBroken(NodeIndex node, const std::string& why) override;
-  void OnRejected(NodeIndex node, const std::string& why) override;
+  void OnFailure(NodeIndex node, LinkFailure failure,
+                 const std::string& why) override;
+  ServerHealth Health(NodeIndex node) override;
+  void OnHandshake(NodeIndex node) override;
   void OnMap(std::unique_ptr<kv::ClusterMap> map,
              const std::string& name) override;
-  void OnHello(NodeIndex node,
-               std::optional<kv::ClusterIdentity> cluster) override;
   std::optional<raft::GroupId> FirstGroup(NodeIndex node) override;
-  void OnOtherLeader(NodeIndex node, raft::GroupId group,
-                     const std::string& leader) override;
+  void OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
+               std::optional<raft::GroupId> group,
+               const std::string& leader) override;
 
   const OpenClientMark open_;
   const kv::ClusterMap file_map_;
@@ -294,9 +292,6 @@ class Client final : public Runtime, private Link::Owner {
   bool active_ ABSL_GUARDED_BY(mutex_) = false;  // since the thread's last wait
   // Requests are pending but nothing happens, so the thread skips ticks.
   bool skips_ticks_ ABSL_GUARDED_BY(mutex_) = false;
-  // The arguments of a FetchMap() that waits.
-  std::optional<std::pair<NodeIndex, Instant>> deferred_fetch_
-      ABSL_GUARDED_BY(mutex_);
   // Calls in a row that found nothing else under way.
   uint64_t calls_alone_ ABSL_GUARDED_BY(mutex_) = 0;
   // A caller waits at the sockets. Set with `mutex_`.

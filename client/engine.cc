@@ -192,7 +192,7 @@ void Engine::Send(const OperationPtr& operation) {
   if (!node) {
     operation->last_problem =
         absl::StrCat("the cluster map has no group ", operation->group.value());
-    WantMap(router_.epoch() + 1);
+    map_fetcher_.WantEpoch(router_.epoch() + 1);
     Retry(operation, false);
     return;
   }
@@ -219,9 +219,8 @@ void Engine::AddAttempt(const OperationPtr& operation, NodeIndex node) {
   NodeQueue& queue = QueueOf(node);
   queue.tags.push_back(tag);
   ++queue.alive;
-  if (operation->request.wait_ms == 0) {
-    queue.silent_since = std::min(queue.silent_since, now_);
-  }
+  router_.health(node).OnRequest(operation->request.wait_ms == 0 ? now_
+                                                                 : kNever);
   Announce(node);
 }
 
@@ -239,7 +238,7 @@ void Engine::Retry(const OperationPtr& operation, bool hop) {
     return;
   }
   // Nobody whom the map names has served it.
-  DoubtMap();
+  map_fetcher_.Doubt(now_);
   operation->free_hops = 1;
   operation->phase = Phase::kBackoff;
   const Instant half = operation->backoff / 2;
@@ -274,9 +273,7 @@ void Engine::OnTimer(const OperationPtr& operation) {
   if (now_ >= EndOf(*operation)) {
     if (operation->phase == Phase::kTrying) {
       const NodeIndex node = attempts_.at(operation->attempts.back()).node;
-      NodeQueue& queue = QueueOf(node);
-      if (queue.silent_since <= now_ - kFirstTryTimeout) {
-        queue.hangs = queue.connected;
+      if (router_.health(node).OnDeadline(now_)) {
         LeaveSilent(operation->group, node);
       }
     }
@@ -324,9 +321,9 @@ void Engine::Probe(const OperationPtr& batch) {
 }
 
 void Engine::LeaveSilent(raft::GroupId group, NodeIndex node) {
-  router_.Failed(group, node);
-  Shun(node);
-  DoubtMap();
+  router_.Failed(group, node, now_);
+  router_.health(node).Suspect(now_);
+  map_fetcher_.Doubt(now_);
 }
 
 void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
@@ -426,10 +423,10 @@ std::string Engine::Rejection(raft::GroupId group, bool redirected) {
   std::string message;
   for (size_t i = 0; i < router_.MemberCount(group); ++i) {
     const NodeIndex node = *router_.Member(group, i);
-    const NodeQueue& queue = QueueOf(node);
-    if (queue.connected && !redirected) return "";
-    if (message.empty() && !queue.rejection.empty()) {
-      message = absl::StrCat("connection rejected: ", queue.rejection, " [",
+    const ServerHealth& health = router_.health(node);
+    if (health.connected() && !redirected) return "";
+    if (message.empty() && health.rejected()) {
+      message = absl::StrCat("connection rejected: ", health.problem(), " [",
                              router_.AddressOf(node), "]");
     }
   }
@@ -477,7 +474,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   bool reached = tried->answered || tried->doubt > 0;
   // Leaving a server that hangs does not turn timeouts into another error.
   for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
-    reached |= QueueOf(*router_.Member(operation->group, n)).hangs;
+    reached |= router_.health(*router_.Member(operation->group, n)).hangs();
   }
   FinishFailed(
       operation, reached ? kv::Code::kTimeout : kv::Code::kUnavailable,
@@ -492,14 +489,14 @@ void Engine::Tick(Instant now) {
   for (const OperationPtr& operation : timers_.Advance(now)) {
     if (operation->phase != Phase::kDone) OnTimer(operation);
   }
-  MaybeFetchMap();
 }
 
-bool Engine::HasTimers() const { return !timers_.empty() || map_wanted_; }
+bool Engine::HasTimers() const {
+  return !timers_.empty() || map_fetcher_.wanted();
+}
 
 Instant Engine::NextDue(Instant limit) const {
-  if (map_wanted_ && !map_under_way_) limit = std::min(limit, next_map_fetch_);
-  return timers_.NextDue(limit);
+  return timers_.NextDue(std::min(limit, map_fetcher_.NextDue()));
 }
 
 void Engine::Close() {
@@ -519,6 +516,7 @@ void Engine::Close() {
 }
 
 Effects Engine::TakeEffects() {
+  MaybeFetchMap();
   Effects effects = std::move(effects_);
   effects_ = {};
   for (NodeIndex node : effects.send) queues_[node].announced = false;
@@ -624,27 +622,26 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
   return batch;
 }
 
-void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now) {
+void Engine::OnBroken(NodeIndex node, absl::string_view why, Instant now,
+                      LinkFailure failure) {
   now_ = now;
-  NodeQueue& lost = QueueOf(node);
-  if (lost.connected) ++stats_.disconnects;
+  ServerHealth& health = router_.health(node);
+  if (health.connected()) ++stats_.disconnects;
   // Once, however often it is tried in vain.
-  if (!std::exchange(lost.lost, true)) {
-    Log(KV739_LOG_WARNING, absl::StrCat(router_.AddressOf(node),
-                                        lost.connected ? ": connection lost: "
-                                                       : ": cannot connect: ",
-                                        why));
+  if (health.state() != ServerHealth::State::kDown) {
+    Log(KV739_LOG_WARNING,
+        absl::StrCat(
+            router_.AddressOf(node),
+            health.connected() ? ": connection lost: " : ": cannot connect: ",
+            why));
   }
-  lost.connected = false;
-  lost.silent_since = kNever;
-  lost.hangs = false;
-  lost.rejection.clear();
-  FailAttempts(node, why);
+  health.OnFailure(failure, why, now);
+  FailAttempts(node, std::string(health.problem()));
   CountVote(node);
 }
 
 void Engine::FailAttempts(NodeIndex node, absl::string_view why) {
-  Shun(node);
+  router_.health(node).Suspect(now_);
   std::vector<uint64_t> broken;
   for (const auto& [tag, attempt] : attempts_) {
     if (attempt.node == node) broken.push_back(tag);
@@ -662,19 +659,14 @@ void Engine::FailAttempts(NodeIndex node, absl::string_view why) {
         operation->attempts.back() == tag) {
       again.push_back(operation);
     }
-    router_.Failed(operation->group, node);
+    router_.Failed(operation->group, node, now_);
     DropAttempt(tag, !attempt.sent);
   }
   QueueOf(node).tags.clear();
-  if (!broken.empty()) DoubtMap();
+  if (!broken.empty()) map_fetcher_.Doubt(now_);
   for (const OperationPtr& operation : again) {
     if (operation->phase == Phase::kTrying) Retry(operation, false);
   }
-}
-
-void Engine::OnRejected(NodeIndex node, absl::string_view why, Instant now) {
-  OnBroken(node, why, now);
-  QueueOf(node).rejection = std::string(why);
 }
 
 }  // namespace kv739::client

@@ -62,6 +62,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
+#include "client/map_fetcher.h"
 #include "client/operation.h"
 #include "client/routing.h"
 #include "client/session.h"
@@ -75,18 +76,9 @@ inline constexpr Instant kLastBackoff = 250 * kMillisecond;
 // So long are the pauses of an operation whose slot is on its way while a
 // refusal says nothing of the server that refuses.
 inline constexpr Instant kPatience = 4 * kFirstBackoff;
-inline constexpr Instant kFirstTryTimeout = 1000 * kMillisecond;
 inline constexpr Instant kLastTryTimeout = 8000 * kMillisecond;
-inline constexpr Instant kMapPause = 50 * kMillisecond;
-inline constexpr Instant kMapTimeout = 1000 * kMillisecond;
-// Servers that fail make the map doubtful: so often at most it is asked for
-// without having heard of a newer one.
-inline constexpr Instant kDoubtPause = 500 * kMillisecond;
-// The same while the servers of the file do not agree on a cluster.
-inline constexpr Instant kStrangersPause = 1000 * kMillisecond;
-// Reads that any replica may answer leave one out for so long when it fails.
-inline constexpr Instant kShun = 5000 * kMillisecond;
-// Concurrent ones go to the same replica this many times, to share messages.
+// Concurrent stale reads go to the same replica this many times, to share
+// messages.
 inline constexpr size_t kReadsPerReplica = 256;
 // Attempts of one operation whose answers are still awaited.
 inline constexpr size_t kMaxAttempts = 4;
@@ -162,18 +154,19 @@ class Engine {
   // for the leader goes there.
   void OnOtherLeader(NodeIndex node, raft::GroupId group,
                      const std::string& leader, Instant now);
+  // A new connection to the node has begun its TLS handshake.
+  void OnHandshake(NodeIndex node) { router_.health(node).OnHandshake(); }
   // There is a connection to the node.
   void OnConnected(NodeIndex node);
   // Results from a node, with the newest epoch that it knows.
   void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                  uint64_t map_epoch, Instant now);
   // The stream to a node broke or could not be opened: what was sent on it
-  // has no answer, what was queued was not sent.
-  void OnBroken(NodeIndex node, absl::string_view why, Instant now);
-  // The same, because of TLS or credentials. Operations go on, since another
-  // server may accept them, or this one in a moment. One whose time ends
-  // without a connection to its group fails with KV739_E_DENIED and `why`.
-  void OnRejected(NodeIndex node, absl::string_view why, Instant now);
+  // has no answer, what was queued was not sent. Operations go on even after
+  // kRejected, since another server may accept them. One whose time ends
+  // without a connection to its group then fails with KV739_E_DENIED and `why`.
+  void OnBroken(NodeIndex node, absl::string_view why, Instant now,
+                LinkFailure failure = LinkFailure::kLost);
   // The fetch of the map ended; nullptr: it failed. `name`: what the server
   // that was asked calls itself, where the map does not have its address.
   void OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
@@ -187,9 +180,6 @@ class Engine {
     if (const auto node = router_.Find(address))
       router_.Succeeded(group, *node);
   }
-  // For a caller that has postponed Effects::fetch_map. Once a server has
-  // reported a newer map, returns the server to ask instead, without delay.
-  std::optional<NodeIndex> ExpediteMapFetch();
   // As Router::SetFileMap().
   void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
   // Lets time pass. To be called at NextDue(), or sooner, while HasTimers().
@@ -230,14 +220,7 @@ class Engine {
   struct NodeQueue {
     std::deque<uint64_t> tags;  // some of attempts that are gone
     size_t alive = 0;
-    bool announced = false;  // is in effects_.send
-    bool connected = false;
-    bool lost = false;              // or could not be connected, since it was
-    Instant shunned_until = 0;      // by reads that any replica may answer
-    bool retried = false;           // its next response resets shunned_until
-    Instant silent_since = kNever;  // the first request since its last answer
-    bool hangs = false;  // connected, but left after short requests timed out
-    std::string rejection;  // of the last attempt to connect
+    bool announced = false;                      // is in effects_.send
     std::optional<kv::ClusterIdentity> cluster;  // of the last hello
     Instant recheck_at = 0;  // when a stranger is connected to again
     bool reported = false;   // as a stranger, in the log
@@ -368,14 +351,11 @@ class Engine {
                          const WriteIdentity& identity);
   void OnWrongGroup(const OperationPtr& operation, NodeIndex node,
                     uint64_t map_epoch);
-  void WantMap(uint64_t epoch, std::optional<NodeIndex> knower = {});
-  void DoubtMap();
   void MaybeFetchMap();
   // A member of the group for a read that any of them may answer: one after
   // the other, those of the client's zone first, without those that have failed
-  // and not responded since. Those get a copy of a read once per kShun.
+  // and not responded since. Those get a copy of a read as a probe.
   std::optional<NodeIndex> Reader(const OperationPtr& read);
-  void Shun(NodeIndex node) { QueueOf(node).shunned_until = now_ + kShun; }
   void Count(const Operation& operation);
   void Log(int level, std::string text);
   // Sends what a newer map may help: strays, and what waits for a session of a
@@ -385,6 +365,7 @@ class Engine {
 
   const Options options_;
   Router router_;
+  MapFetcher map_fetcher_{&router_};
   ReadToken read_token_;
   std::mt19937_64 random_;
   Instant now_ = 0;
@@ -397,22 +378,9 @@ class Engine {
   std::vector<NodeQueue> queues_;
   std::map<SessionKey, Session> sessions_;
   TimerWheel<Operation> timers_{&Operation::hook};
-  uint64_t wanted_epoch_ = 0;
-  bool map_wanted_ = false;
-  bool map_under_way_ = false;
-  Instant next_map_fetch_ = 0;
   // Refused by groups that do not serve their slots, and not tried again since:
-  // as long as there are any, the map is asked for after pauses that grow from
-  // kFirstBackoff to kMapPause.
+  // as long as there are any, the map is fetched in a hurry.
   std::vector<OperationPtr> strays_;
-  Instant stray_pause_ = kFirstBackoff;
-  std::optional<NodeIndex> map_knower_;  // has said that it has a newer one
-  std::optional<NodeIndex> map_asked_;   // last
-  bool map_doubted_ = false;  // until somebody has answered with a map
-  Instant next_doubt_ = 0;
-  // Servers that are still to be asked for the map, because one names another
-  // cluster and most must agree.
-  size_t cluster_polls_ = 0;
   kv::ClusterVote vote_;
   Instant vote_ends_ = kNever;  // counts from the first hello
   bool tied_ = false;

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/engine.h"
+#include "kv/base/plural.h"
 #include "kv/request/hash_roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
@@ -30,7 +31,7 @@ bool DecodeTransactionIn(const kv::Request& request, kv::Result* answer) {
 
 bool Engine::IsConnected(absl::string_view address) {
   const std::optional<NodeIndex> node = router_.Find(address);
-  return node && QueueOf(*node).connected && Admits(*node);
+  return node && router_.health(*node).connected() && Admits(*node);
 }
 
 void Engine::OnOtherLeader(NodeIndex node, raft::GroupId group,
@@ -60,24 +61,24 @@ void Engine::OnOtherLeader(NodeIndex node, raft::GroupId group,
 
 void Engine::OnConnected(NodeIndex node) {
   connected_ = true;
-  NodeQueue& queue = QueueOf(node);
-  if (std::exchange(queue.connected, true)) return;
-  ++stats_.connects;
-  if (WhyStranger(node).empty()) queue.shunned_until = 0;
-  Log(KV739_LOG_INFO,
-      absl::StrCat(router_.AddressOf(node), std::exchange(queue.lost, false)
-                                                ? " is connected again"
-                                                : " is connected"));
+  ServerHealth& health = router_.health(node);
+  if (!health.connected()) {
+    ++stats_.connects;
+    Log(KV739_LOG_INFO,
+        absl::StrCat(router_.AddressOf(node),
+                     health.state() == ServerHealth::State::kDown
+                         ? " is connected again"
+                         : " is connected"));
+  }
+  health.OnConnected();
+  if (!WhyStranger(node).empty()) health.Suspect(now_);
 }
 
 void Engine::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                        uint64_t map_epoch, Instant now) {
   now_ = now;
-  NodeQueue& queue = QueueOf(node);
-  queue.silent_since = kNever;
-  queue.hangs = false;
-  if (std::exchange(queue.retried, false)) queue.shunned_until = 0;
-  if (map_epoch > router_.epoch()) WantMap(map_epoch, node);
+  router_.health(node).OnResponse();
+  if (map_epoch > router_.epoch()) map_fetcher_.WantEpoch(map_epoch, node);
   if (effects_.done.empty()) effects_.done.reserve(answers.size());
   for (kv::Result& answer : answers) OnAnswer(node, std::move(answer));
 }
@@ -103,7 +104,7 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   const bool behind =
       operation->request.at_least && (answer.code == kv::Code::kNotLeader ||
                                       answer.code == kv::Code::kWrongGroup);
-  if (operation->request.stale && !behind) Shun(node);
+  if (operation->request.stale && !behind) router_.health(node).Suspect(now_);
   if (behind && !std::exchange(operation->needs_leader, true)) {
     answer.code = kv::Code::kNotLeader;
   }
@@ -194,7 +195,7 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
   switch (answer.code) {
     case kv::Code::kNotLeader: {
       const bool named =
-          router_.NotLeader(operation->group, node, answer.leader);
+          router_.NotLeader(operation->group, node, answer.leader, now_);
       if (named) {
         ++stats_.redirects;
         Log(KV739_LOG_DEBUG,
@@ -211,7 +212,7 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
       OnWrongGroup(operation, node, answer.map_epoch);
       return;
     case kv::Code::kUnavailable:
-      router_.Failed(operation->group, node);
+      router_.Failed(operation->group, node, now_);
       Retry(operation, false);
       return;
     case kv::Code::kOverloaded:
@@ -263,7 +264,7 @@ void Engine::OnIdentityRefused(const OperationPtr& operation,
   KV739_PROBE(client_session_is_rejected);
   SessionLost(identity);
   // The key may be of another group than it is here.
-  DoubtMap();
+  map_fetcher_.Doubt(now_);
   if (operation->doubt > 0 && !KV739_PLANTED(K1_blind_retry)) {
     FinishFailed(
         operation, kv::Code::kUnknown,
@@ -288,8 +289,8 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
       operation->request.IsWrite() && operation->IsCallersSession();
   if (InDoubt(*operation) || given || operation->request.to_group) {
     // Only the second: the group would have settled it.
-    WantMap(newer);
-    router_.Failed(operation->group, node);
+    map_fetcher_.WantEpoch(newer);
+    router_.Failed(operation->group, node, now_);
     Retry(operation, false);
     return;
   }
@@ -305,7 +306,7 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
       moving && router_.NotServed(operation->slot, operation->group);
   // A leader that has given the slot away is the leader of the others.
   if (!moving || operation->backoff > kPatience) {
-    router_.Failed(operation->group, node);
+    router_.Failed(operation->group, node, now_);
   }
   // The other members would say the same; the map comes meanwhile.
   if (!moving) {
@@ -318,91 +319,38 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
   if (operation->phase == Phase::kBackoff && !is_open && !operation->stray) {
     operation->stray = true;
     strays_.push_back(operation);
-    next_map_fetch_ = std::min(next_map_fetch_, now_ + stray_pause_);
+    map_fetcher_.Hurry(now_);
   }
-  WantMap(newer);
-}
-
-void Engine::WantMap(uint64_t epoch, std::optional<NodeIndex> knower) {
-  if (epoch <= router_.epoch()) return;
-  wanted_epoch_ = std::max(wanted_epoch_, epoch);
-  map_wanted_ = true;
-  if (knower && !router_.AskedInVain(*knower)) map_knower_ = knower;
-  MaybeFetchMap();
-}
-
-// The servers of the map may have been replaced while nobody told this client.
-void Engine::DoubtMap() {
-  if (now_ < next_doubt_) return;
-  next_doubt_ = now_ + kDoubtPause;
-  map_doubted_ = true;
-  map_wanted_ = true;
-  MaybeFetchMap();
+  map_fetcher_.WantEpoch(newer);
 }
 
 void Engine::MaybeFetchMap() {
-  if (!map_wanted_ || map_under_way_ || now_ < next_map_fetch_ || closed_) {
-    return;
-  }
-  map_under_way_ = true;
-  map_wanted_ = false;
-  if (map_knower_) {
-    map_asked_ = std::exchange(map_knower_, std::nullopt);
-  } else {
-    const std::optional<NodeIndex> last = map_asked_;
-    map_asked_ = router_.NextForMap();
-    if (map_asked_ == last) map_asked_ = router_.NextForMap();
-  }
-  effects_.fetch_map = map_asked_;
-}
-
-std::optional<NodeIndex> Engine::ExpediteMapFetch() {
-  if (wanted_epoch_ <= router_.epoch()) return std::nullopt;
-  if (map_knower_) map_asked_ = std::exchange(map_knower_, std::nullopt);
-  return map_asked_;
+  if (!map_fetcher_.wanted() || closed_) return;
+  if (const auto node = map_fetcher_.Start(now_)) effects_.fetch_map = node;
 }
 
 void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
                    absl::string_view name) {
   now_ = now;
-  map_under_way_ = false;
   const bool got = map != nullptr;
   if (got) connected_ = true;
-  // Without anybody who waits there is no hurry to find another server.
-  if (got || pending_ == 0) map_doubted_ = false;
-  if (map_asked_ && !got) router_.GaveNoMap(*map_asked_);
-  if (!got && map_knower_ == map_asked_) map_knower_.reset();
+  const std::optional<NodeIndex> from =
+      map_fetcher_.End(got, pending_ > 0, now);
   if (got && !router_.cluster() && !vote_.empty()) {  // hellos decide first
-    map_wanted_ = true;
-    next_map_fetch_ = now_ + kMapPause;
-    return;
+    return map_fetcher_.Want();
   }
-  if (got && map_asked_ && !name.empty() &&
+  if (got && from && !name.empty() &&
       (!router_.cluster() || router_.cluster()->id == map->cluster_id)) {
-    router_.Named(*map_asked_, name);
+    router_.Named(*from, name);
   }
-  const bool newer =
-      got && TakeMap(std::move(*map), map_asked_, /*by_link=*/true);
-  if (got && router_.Undecided()) {
-    map_wanted_ = true;
-    return;
-  }
-  next_map_fetch_ =
-      now_ + (got && router_.epoch() == 0 ? kStrangersPause : kMapPause);
-  // A failed fetch, or a map older than what some server knows: asked again,
-  // elsewhere.
-  if (!got || (!newer && wanted_epoch_ > router_.epoch() + 1)) {
-    map_wanted_ = wanted_epoch_ > router_.epoch() || map_doubted_;
-  }
-  if (cluster_polls_ > 0 && --cluster_polls_ > 0) map_wanted_ = true;
-  stray_pause_ = newer ? kFirstBackoff : std::min(2 * stray_pause_, kMapPause);
+  const bool newer = got && TakeMap(std::move(*map), from, /*by_link=*/true);
+  map_fetcher_.Plan(got, newer, now);
+  if (got && router_.Undecided()) return;
   if (newer) {
-    const size_t servers = router_.map().nodes.size();
-    const size_t groups = router_.map().groups.size();
     Log(KV739_LOG_INFO,
-        absl::StrCat("cluster map ", router_.epoch(), ": ", servers,
-                     servers == 1 ? " server, " : " servers, ", groups,
-                     groups == 1 ? " group" : " groups"));
+        absl::StrCat("cluster map ", router_.epoch(), ": ",
+                     kv::Counted(router_.map().nodes.size(), "server"), ", ",
+                     kv::Counted(router_.map().groups.size(), "group")));
     FollowMap();
   }
   if (!awaiting_prefix_.empty()) ResolveNamespace(got);
@@ -411,9 +359,7 @@ void Engine::OnMap(std::unique_ptr<kv::ClusterMap> map, Instant now,
     operation->stray = operation->phase == Phase::kBackoff;
     return !operation->stray;
   });
-  if (strays_.empty()) return;
-  map_wanted_ = true;
-  next_map_fetch_ = std::min(next_map_fetch_, now_ + stray_pause_);
+  if (!strays_.empty()) map_fetcher_.Hurry(now);
 }
 
 void Engine::FollowMap() {

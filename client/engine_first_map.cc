@@ -46,7 +46,7 @@ void Engine::AwaitMap(const OperationPtr& operation,
   }
   among->push_back(operation);
   ArmNext(operation);
-  map_wanted_ = true;
+  map_fetcher_.Want();
   MaybeFetchMap();
   AskForHellos(raft::kNoGroup);
 }
@@ -54,7 +54,7 @@ void Engine::AwaitMap(const OperationPtr& operation,
 // Without a map they are correct too, but may go to other servers.
 void Engine::OnFirstMap() {
   if (router_.epoch() == 0 && ++failed_first_maps_ <= kSilentServers) {
-    map_wanted_ = true;
+    map_fetcher_.Want();
     return;
   }
   for (const OperationPtr& operation : std::exchange(awaiting_map_, {})) {
@@ -92,7 +92,7 @@ void Engine::ResolveNamespace(bool got_map) {
   const bool found = FindKeyPrefix();
   if (got_map && router_.epoch() != 0) ++maps_without_prefix_;
   if (!found && maps_without_prefix_ < kMapsWithoutNamespace) {
-    map_wanted_ |= !awaiting_prefix_.empty();
+    if (!awaiting_prefix_.empty()) map_fetcher_.Want();
     return;
   }
   maps_without_prefix_ = 0;

@@ -43,14 +43,14 @@ bool Engine::AvoidsStranger(const OperationPtr& operation, NodeIndex node) {
   if (why.empty()) return false;
   // Its name may lead to another server by now, which a new hello shows.
   Instant& recheck_at = QueueOf(node).recheck_at;
-  if (now_ >= recheck_at && !(map_under_way_ && map_asked_ == node)) {
+  if (now_ >= recheck_at && map_fetcher_.in_flight() != node) {
     recheck_at = now_ + kLastBackoff;
     effects_.disconnect.push_back(node);
     return false;
   }
   Note(operation.get(), node, absl::StrCat(router_.AddressOf(node), ": ", why));
-  router_.Failed(operation->group, node);
-  Shun(node);
+  router_.Failed(operation->group, node, now_);
+  router_.health(node).Suspect(now_);
   Retry(operation, false);
   return true;
 }
@@ -80,7 +80,6 @@ void Engine::TurnAwayIfStranger(NodeIndex node) {
     Log(KV739_LOG_WARNING, absl::StrCat(router_.AddressOf(node), ": ", why));
   }
   PollIfOtherCluster(*QueueOf(node).cluster);
-  MaybeFetchMap();
   FailAttempts(node, why);
 }
 
@@ -95,14 +94,15 @@ void Engine::AskForHellos(raft::GroupId group) {
         !awaited_.empty() && awaited_.size() + vote_.size() >= kPanel;
     if (enough || !asked_.insert(node).second) return;
     awaited_.insert(node);
-    effects_.connect.push_back(node);
+    if (!router_.HasManyHandshakes(/*or_spare=*/true))
+      effects_.connect.push_back(node);
   };
   // The members first, because one of them is needed next.
   for (size_t n = 0; n < router_.MemberCount(group); ++n) {
     ask(*router_.Member(group, n));
   }
   if (!votes) return;
-  if (map_under_way_ && map_asked_) ask(*map_asked_);
+  if (const auto node = map_fetcher_.in_flight()) ask(*node);
   for (const NodeIndex node : router_.sources()) ask(node);
 }
 
@@ -141,12 +141,11 @@ void Engine::AdoptIfNew(const kv::ClusterIdentity& cluster) {
 }
 
 void Engine::PollIfOtherCluster(const kv::ClusterIdentity& cluster) {
-  if (cluster_polls_ > 0 || options_.inside_server || !router_.cluster() ||
+  if (options_.inside_server || !router_.cluster() ||
       cluster == *router_.cluster() || router_.HasLeft(cluster.generation)) {
     return;
   }
-  cluster_polls_ = router_.node_count();
-  map_wanted_ = true;
+  map_fetcher_.PollAll();
 }
 
 void Engine::LearnMap(kv::ClusterMap map, absl::string_view from) {
@@ -172,7 +171,7 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from,
     PollIfOtherCluster(theirs);
     return is_new;
   }
-  cluster_polls_ = 0;
+  map_fetcher_.OnClusterChanged(/*replaced=*/before && !continues);
   if (continues) {
     // Open connections still lead to the same processes.
     for (NodeQueue& queue : queues_) {
@@ -183,7 +182,6 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from,
         "the cluster was recreated or recovered: earlier data may be gone, and "
         "unacknowledged writes have an unknown outcome");
     KV739_PROBE(client_follows_a_new_generation);
-    wanted_epoch_ = 0;
     DropSessions();
   }
   OnClusterChanged();

@@ -53,13 +53,10 @@ std::optional<NodeIndex> Engine::Reader(const OperationPtr& read) {
          --left, ++reader_turn_) {
       const auto node = router_.Member(group, reader_turn_);
       if (in_zone && router_.ZoneOf(*node) != options_.zone) continue;
-      NodeQueue& queue = QueueOf(*node);
-      if (queue.shunned_until == 0) return node;
-      if (queue.shunned_until > now_) continue;
+      ServerHealth& health = router_.health(*node);
+      if (health.state() == ServerHealth::State::kUp) return node;
       // Waiting for a server that is still frozen would cost a timeout.
-      queue.retried = true;
-      Shun(*node);
-      AddAttempt(read, *node);
+      if (health.TakeProbe(now_)) AddAttempt(read, *node);
     }
   }
   // All have failed: the next try goes to another.

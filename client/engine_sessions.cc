@@ -78,7 +78,7 @@ bool Engine::WaitsForWindow(const Operation& operation) {
     return false;
   }
   const std::optional<NodeIndex> node = router_.Target(operation.group);
-  return node && QueueOf(*node).connected;
+  return node && router_.health(*node).connected();
 }
 
 void Engine::OpenSession(SessionKey key) {

@@ -258,6 +258,7 @@ std::optional<NodeIndex> Router::Intern(absl::string_view address) {
   const NodeIndex index = static_cast<NodeIndex>(addresses_.size());
   addresses_.push_back(
       std::make_shared<const std::string>(std::string(address)));
+  health_.emplace_back();
   index_.emplace(std::string(address), index);
   return index;
 }
@@ -304,7 +305,7 @@ size_t Router::MemberCount(raft::GroupId group) const {
 }
 
 bool Router::NotLeader(raft::GroupId group, NodeIndex node,
-                       absl::string_view leader) {
+                       absl::string_view leader, Instant now) {
   auto it = groups_.find(group);
   if (it == groups_.end()) return false;
   const auto address = kv::Address::Parse(leader);
@@ -321,16 +322,16 @@ bool Router::NotLeader(raft::GroupId group, NodeIndex node,
     it->second.believed = node;
   }
   if (!named) {
-    NextMember(&it->second, node);
+    NextMember(&it->second, node, now);
     return false;
   }
   if (it->second.believed == node) it->second.believed = *named;
   return true;
 }
 
-void Router::Failed(raft::GroupId group, NodeIndex node) {
+void Router::Failed(raft::GroupId group, NodeIndex node, Instant now) {
   auto it = groups_.find(group);
-  if (it != groups_.end()) NextMember(&it->second, node);
+  if (it != groups_.end()) NextMember(&it->second, node, now);
 }
 
 void Router::Succeeded(raft::GroupId group, NodeIndex node) {
@@ -338,14 +339,24 @@ void Router::Succeeded(raft::GroupId group, NodeIndex node) {
   if (it != groups_.end()) it->second.believed = node;
 }
 
-void Router::NextMember(GroupState* group, NodeIndex failed) {
+void Router::NextMember(GroupState* group, NodeIndex failed, Instant now) {
   if (group->believed != failed) return;
-  group->turn = (group->turn + 1) % group->members.size();
+  // If all members are paused, this ends at the next one in turn.
+  size_t skips = group->members.size();
+  do {
+    group->turn = (group->turn + 1) % group->members.size();
+  } while (skips-- > 0 && health_[group->members[group->turn]].IsPaused(now));
   // The turn may stand where the failed one was reached by a hint.
   if (group->members[group->turn] == failed) {
     group->turn = (group->turn + 1) % group->members.size();
   }
   group->believed = group->members[group->turn];
+}
+
+bool Router::HasManyHandshakes(bool or_spare) const {
+  return std::ranges::count_if(health_, [=](const ServerHealth& server) {
+           return server.InHandshake(or_spare);
+         }) >= 3;
 }
 
 NodeIndex Router::NextForMap() {

@@ -3,7 +3,7 @@
 //
 // Belief about a group's leader comes from answers: a member that answered is
 // kept, one that names another is followed, one that failed is left for the
-// next member in turn. Nothing else is asked.
+// next member in turn that can be connected to now. Nothing else is asked.
 #ifndef KV739_CLIENT_ROUTING_H_
 #define KV739_CLIENT_ROUTING_H_
 
@@ -17,6 +17,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
 #include "client/operation.h"
+#include "client/server_health.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_identity.h"
 #include "kv/cluster/cluster_map.h"
@@ -104,11 +105,18 @@ class Router {
   // first one moves the group on.
   // It says `leader` leads; false when that is no usable address or `node`
   // itself, and the next member is believed in.
-  bool NotLeader(raft::GroupId group, NodeIndex node, absl::string_view leader);
+  bool NotLeader(raft::GroupId group, NodeIndex node, absl::string_view leader,
+                 Instant now);
   // It did not answer or cannot serve: the next member is believed in.
-  void Failed(raft::GroupId group, NodeIndex node);
+  void Failed(raft::GroupId group, NodeIndex node, Instant now);
   // It answered as the leader.
   void Succeeded(raft::GroupId group, NodeIndex node);
+
+  ServerHealth& health(NodeIndex node) { return health_[node]; }
+  const ServerHealth& health(NodeIndex node) const { return health_[node]; }
+  // Whether more TLS handshakes are unfinished than a group has servers to
+  // lose. That suggests overload, which further connections would increase.
+  bool HasManyHandshakes(bool or_spare) const;
 
   const std::string& AddressOf(NodeIndex node) const {
     return *addresses_[node];
@@ -150,7 +158,7 @@ class Router {
   bool NamesMostOfTheFile(const kv::ClusterMap& map) const;
   // The servers of the file gave maps of several clusters.
   bool ClustersDiffer() const;
-  void NextMember(GroupState* group, NodeIndex failed);
+  void NextMember(GroupState* group, NodeIndex failed, Instant now);
 
   kv::ClusterMap file_map_;
   kv::ClusterMap map_;
@@ -167,6 +175,7 @@ class Router {
   const uint64_t seed_;
   size_t map_turn_ = 0;
   std::vector<std::shared_ptr<const std::string>> addresses_;
+  std::vector<ServerHealth> health_;  // one for each address
   absl::flat_hash_map<std::string, NodeIndex> index_;
   absl::flat_hash_map<NodeIndex, std::string> zones_;
   std::string renamed_;  // a server that the file calls otherwise, for messages

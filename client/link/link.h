@@ -23,16 +23,21 @@ class Link {
     // the map does not have the address that it is reached at.
     virtual void OnMap(std::unique_ptr<kv::ClusterMap> map,
                        const std::string& name) = 0;
-    // As Engine::OnHello().
-    virtual void OnHello(NodeIndex node,
-                         std::optional<kv::ClusterIdentity> cluster) = 0;
-    // As Engine::FirstGroup() and Engine::OnOtherLeader().
+    // Returns the group whose leader the client's hello asks for.
     virtual std::optional<raft::GroupId> FirstGroup(NodeIndex node) = 0;
-    virtual void OnOtherLeader(NodeIndex node, raft::GroupId group,
-                               const std::string& leader) = 0;
-    // In place of OnBroken(): the server runs, but it does not accept this
-    // client's credentials, or this client does not trust it.
-    virtual void OnRejected(NodeIndex node, const std::string& why) = 0;
+    // As Engine::OnHello(), and Engine::OnOtherLeader() if there is a `leader`.
+    virtual void OnHello(NodeIndex node,
+                         std::optional<kv::ClusterIdentity> cluster,
+                         std::optional<raft::GroupId> group,
+                         const std::string& leader) = 0;
+    // These read and update the engine's record of the server's health.
+    virtual ServerHealth Health(NodeIndex node) = 0;
+    virtual void OnHandshake(NodeIndex node) = 0;
+    virtual void OnFailure(NodeIndex node, LinkFailure failure,
+                           const std::string& why) = 0;
+    void OnBroken(NodeIndex node, const std::string& why) final {
+      OnFailure(node, LinkFailure::kLost, why);
+    }
   };
 
   // Nothing may be open.
@@ -56,9 +61,6 @@ class Link {
   // Ends the connection; none is opened any more.
   virtual void Stop() = 0;
   virtual bool IsOpen() { return false; }
-  // A TLS connection is waiting for its server. One that nothing has needed
-  // yet counts only with `or_spare`.
-  virtual bool InHandshake(bool /*or_spare*/) { return false; }
 };
 
 }  // namespace kv739::client

@@ -10,7 +10,6 @@
 #include <cstring>
 #include <utility>
 
-#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "client/fork.h"
 #include "client/link/frame_codec.h"
@@ -27,8 +26,6 @@ namespace kv739::client {
 namespace {
 
 constexpr Instant kConnectTimeout = kConnectTimeoutMs * kMillisecond;
-constexpr Instant kReconnectPause = kReconnectMs * kMillisecond;
-constexpr int kMaxSlowness = 8;
 // Repeating a slow TLS handshake would add to the load that slows it. So it
 // continues for this many timeouts, each of which only sends requests
 // elsewhere.
@@ -72,12 +69,6 @@ int ErrorOf(int fd) {
   return error;
 }
 
-// Between half of `pause` and all of it. The clock's last digits differ enough
-// between clients.
-Instant WithJitter(Instant pause, Instant now) {
-  return pause - static_cast<Instant>(absl::HashOf(now) % (pause / 2));
-}
-
 std::string Opening(const std::string& token,
                     std::optional<raft::GroupId> group) {
   v1::ClientHello hello;
@@ -93,37 +84,46 @@ std::string Opening(const std::string& token,
 }  // namespace
 
 struct ServerLink::Connection : SendGate {
-  enum class State { kFinding, kConnecting, kSecuring, kGreeting, kOpen };
-
+  // Returns false if it has passed that state, because it was closed meanwhile.
+  bool Enter(State later, Instant until) {
+    if (state > later) return false;
+    state = later;
+    deadline = until;
+    return true;
+  }
   void Need() {
     used = true;
-    if (!broken && std::exchange(spare, false) && state == State::kOpen) {
-      give_up_at = kNever;
-    }
+    if (state == kOpen) deadline = kNever;
+    if (state <= kOpen) spare = false;
   }
+  // Returns whether the caller may send. If not, another thread sends later, or
+  // the owner hears that the connection has ended.
+  bool BeginWriting(bool hold, size_t waiting) {
+    more |= writing;
+    if (writing || state != kOpen) return false;
+    held = hold && Full(waiting);
+    writing = !held;
+    return writing;
+  }
+  bool IsIdle() const { return out_operations == 0 && !writing; }
 
   // Guarded by the link's mutex.
-  State state = State::kFinding;
-  int holders = 1;  // threads that are inside, and itself until it breaks
-  bool broken = false;
-  bool no_frames = false;  // the server does not know them
-  bool tried = false;      // to connect
-  bool spare = false;      // nothing has needed it yet
-  bool used = true;        // since the last CloseIfUnused()
-  bool taking = false;     // one thread takes what has come
-  bool wants_map = false;  // to be asked for
-  bool keeps = false;      // `writer` has a rest that the socket did not take
+  State state = kResolving;
+  Instant deadline = kNever;  // of that state
+  bool spare = false;         // nothing needs it
+  bool used = true;           // since the last CloseIfUnused()
+  bool taking = false;        // one thread takes what has come
+  bool keeps = false;  // `writer` has a rest that the socket did not take
+  int timeouts = 0;    // of its TLS handshake
+  uint64_t tls_generation = 0;  // of the TlsContext at the handshake; 0: no TLS
+  // Set by Close().
+  State closed_in = kResolving;
+  LinkFailure failure = LinkFailure::kLost;
   std::string why;
-  int timeouts = 0;             // of its TLS handshake
-  Instant give_up_at = kNever;  // unless there is a connection by then
-  Instant map_by = kNever;      // asked for, and an answer is due
-  // Of the TlsContext at the handshake; 0: no TLS. After a reload the
-  // connection sends nothing more, and is replaced once it has its answers.
-  uint64_t tls_generation = 0;
-  Instant drain_by = kNever;
-  bool drained = false;
+  bool no_frames = false;  // the server does not know them
 
   // Of the thread that connects, then only read.
+  ServerHealth health;  // when the attempt began
   std::vector<SocketAddress> addresses;
   size_t next = 0;
   Stream stream;
@@ -149,7 +149,7 @@ struct ServerLink::Arrived {
   bool has_map = false;
   std::unique_ptr<kv::ClusterMap> map;
   absl::Status status;
-  bool no_frames = false;
+  bool before_hello = false;  // of `status`
 };
 
 ServerLink::ServerLink(NodeIndex node, std::string address, Owner* owner,
@@ -169,61 +169,30 @@ ServerLink::~ServerLink() = default;
 
 void ServerLink::Pump(bool hold) {
   while (true) {
-    if (NodeStream* const grpc = Grpc()) {
-      if (hold) {
-        grpc->Pump();
-      } else {
-        grpc->PumpHeld();
-      }
-      return;
-    }
     const size_t waiting = hold ? owner_->Waiting(node_) : 0;
-    Connection* connection = nullptr;
-    bool connect = false;
-    {
-      const std::lock_guard lock(mutex_);
-      if (stopped_) return;
-      if (connection_ == nullptr) {
-        connection_ = std::make_unique<Connection>();
-        connect = true;
-      } else if (!MaySend(connection_.get(), hold, waiting)) {
-        return;
-      }
-      connection = connection_.get();
-      ++connection->holders;
+    ConnectionPtr connection;
+    std::unique_lock lock(mutex_);
+    if (stopped_) return;
+    if (NodeStream* const grpc = Grpc()) {
+      lock.unlock();
+      return hold ? grpc->Pump() : grpc->PumpHeld();
     }
-    if (connect) {
-      Connect(connection);
-      Release(connection);
-      return;
+    if (carrier_ == Carrier::kNone) {
+      connection = NewConnection();
+      lock.unlock();
+      return Connect(connection);
     }
-    const bool more = SendBatch(connection);
-    Release(connection);
-    if (!more) return;
+    if (connection_ == nullptr) return;
+    if (waiting > 0 || asks_map_) connection_->Need();
+    if (!connection_->BeginWriting(hold, waiting)) return;
+    const bool ask_map = std::exchange(asks_map_, false);
+    connection = connection_;
+    lock.unlock();
+    if (!SendBatch(connection.get(), ask_map)) return;
   }
 }
 
-bool ServerLink::MaySend(Connection* connection, bool hold, size_t waiting) {
-  if (waiting > 0) connection->Need();
-  if (connection->writing) {
-    connection->more = true;
-    return false;
-  }
-  if (connection->state != Connection::State::kOpen || connection->broken ||
-      connection->drain_by != kNever) {
-    return false;  // served when it opens, or told that it broke
-  }
-  connection->held = hold && connection->Full(waiting);
-  connection->writing = !connection->held;
-  return connection->writing;
-}
-
-bool ServerLink::SendBatch(Connection* connection) {
-  bool ask_map = false;
-  {
-    const std::lock_guard lock(mutex_);
-    ask_map = std::exchange(connection->wants_map, false);
-  }
+bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
   bool sent = !ask_map || Send(connection, FrameType::kAskMap);
   std::vector<Outgoing> batch =
       sent ? owner_->TakeBatch(node_) : std::vector<Outgoing>();
@@ -255,7 +224,7 @@ bool ServerLink::Send(Connection* connection, FrameType type) {
     case FrameWriter::Sent::kAll:
       return true;
     case FrameWriter::Sent::kBroken:
-      Break(connection, strerror(errno));
+      Close(connection, strerror(errno));
       return false;
     case FrameWriter::Sent::kPart:
       break;
@@ -285,204 +254,137 @@ void ServerLink::SendRest(Connection* connection) {
   Pump();
 }
 
-void ServerLink::ReplaceIfOutdated(Instant now) {
-  Connection* connection = nullptr;
-  {
-    const std::lock_guard lock(mutex_);
-    connection = connection_.get();
-    if (connection == nullptr || connection->broken ||
-        connection->state != Connection::State::kOpen ||
-        connection->tls_generation == 0 ||
-        connection->tls_generation == security_->tls->generation()) {
-      return;
-    }
-    if (connection->drain_by == kNever) {
-      connection->drain_by = now + kDrainTimeout;
-    }
-    connection->drained = connection->out_operations == 0 &&
-                          !connection->writing && connection->map_by == kNever;
-    if (!connection->drained && now < connection->drain_by) return;
-    ++connection->holders;
-  }
-  Break(connection, "reconnecting with the reloaded TLS files");
-  Release(connection);
-}
-
 void ServerLink::Tick(Instant now) {
-  if (security_->tls != nullptr) ReplaceIfOutdated(now);
-  Connection* late = nullptr;
+  const ConnectionPtr connection = Current();
+  if (connection != nullptr) CheckDeadline(connection.get(), now);
   bool held = false;
-  bool next = false;
   bool map_late = false;
-  bool continues = false;
-  int silent_ms = 0;
   {
     const std::lock_guard lock(mutex_);
-    Connection* const connection = connection_.get();
-    if (connection != nullptr && !connection->broken) {
-      held = connection->held;
-      if (now >= connection->map_by) {
-        connection->map_by = kNever;
-        map_late = true;
-      }
-      if (now >= connection->give_up_at && !connection->taking) {
-        late = connection;
-        next = connection->state == Connection::State::kConnecting;
-        if (late->state == Connection::State::kOpen) {
-          late->drain_by = now;  // a spare one, which must not send any more
-          late->drained = true;
-        } else if (late->tls_generation != 0 && rejection_.empty()) {
-          silent_ms = kConnectTimeoutMs * ++late->timeouts;
-          continues = late->timeouts < kMaxHandshakeTimeouts;
-        } else if (!next && late->why.empty()) {
-          silent_ms = kConnectTimeoutMs * slowness_;
-          slowness_ = std::min(2 * slowness_, kMaxSlowness);
-        }
-        late->taking = true;
-        late->give_up_at = continues ? now + kConnectTimeout : kNever;
-        ++late->holders;
-      }
-    } else if (connection == nullptr && uses_grpc_) {
-      held = true;
-    }
-  }
-  if (late != nullptr) {
-    const std::string silence =
-        absl::StrCat("no response within ", silent_ms, " ms");
-    if (next) {
-      TryNext(late);
-    } else if (continues) {
-      owner_->OnBroken(node_, silence);  // `taking` keeps it from opening
-    } else if (silent_ms != 0) {
-      Break(late, silence);
-    } else {
-      Break(late, late->why);
-    }
-    {
-      const std::lock_guard lock(mutex_);
-      late->taking = false;
-    }
-    Release(late);
+    held = connection_ ? connection_->held : carrier_ == Carrier::kGrpc;
+    map_late = now >= map_by_;
+    if (map_late) map_by_ = kNever;
   }
   if (map_late) owner_->OnMap(nullptr, "");
   if (held) Pump(false);
 }
 
+void ServerLink::CheckDeadline(Connection* connection, Instant now) {
+  auto state = kClosed;
+  int timeouts = 0;
+  {
+    const std::lock_guard lock(mutex_);
+    const bool has_tls = connection->tls_generation != 0;
+    if (connection->state == kOpen && has_tls &&
+        connection->tls_generation != security_->tls->generation()) {
+      connection->Enter(kDraining, now + kDrainTimeout);
+    }
+    state = connection->state;
+    const bool drained =
+        state == kDraining && connection->IsIdle() && map_by_ == kNever;
+    if ((now < connection->deadline && !drained) || state == kClosed ||
+        std::exchange(connection->taking, true)) {
+      return;
+    }
+    if (state == kOpen) connection->state = kDraining;  // Only a spare expires.
+    if (state < kOpen && has_tls && !connection->health.rejected()) {
+      timeouts = ++connection->timeouts;
+      connection->deadline = now + kConnectTimeout;
+    }
+  }
+  const std::string silence =
+      absl::StrCat("no response within ",
+                   kConnectTimeoutMs *
+                       (timeouts > 0 ? timeouts : connection->health.backoff()),
+                   " ms");
+  if (state == kConnecting) {
+    TryNext(connection,
+            absl::StrCat("no connection within ", kConnectTimeoutMs, " ms"));
+  } else if (state >= kOpen) {
+    Close(connection,
+          state == kOpen ? kEnded : "reconnecting with the reloaded TLS files");
+  } else if (timeouts == 0) {
+    Close(connection, silence, LinkFailure::kSilent);
+  } else if (timeouts < kMaxHandshakeTimeouts) {
+    // Nothing was sent on it, and `taking` keeps it from opening meanwhile.
+    owner_->OnFailure(node_, LinkFailure::kSlowHandshake, silence);
+  } else {
+    Close(connection, silence);
+  }
+  const std::lock_guard lock(mutex_);
+  connection->taking = false;
+}
+
 // ---- the map ----
 
 void ServerLink::AskMap(Instant now) {
-  if (Grpc() != nullptr) {
-    AskMapByGrpc();
-    return;
+  std::unique_lock lock(mutex_);
+  if (stopped_) return;
+  if (Grpc() == nullptr) {
+    asks_map_ = true;
+    map_by_ = now + kMapTimeout;
+    lock.unlock();
+    return Pump(false);
   }
-  bool connect = false;
-  Connection* connection = nullptr;
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_) return;
-    if (connection_ == nullptr) {
-      connection_ = std::make_unique<Connection>();
-      connect = true;
-    }
-    connection = connection_.get();
-    connection->Need();
-    connection->wants_map = true;
-    connection->map_by = now + kMapTimeout;
-    ++connection->holders;
-  }
-  if (connect) {
-    Connect(connection);
-  } else {
-    Pump(false);
-  }
-  Release(connection);
-}
-
-void ServerLink::AskMapByGrpc() {
-  GrpcMapCall* fetch = nullptr;
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_) return;
-    map_fetch_ = std::make_unique<GrpcMapCall>(
-        address_, grpc_->channel(), owner_->Grpc()->queue(), [this] {
-          std::unique_ptr<GrpcMapCall> done;
-          {
-            const std::lock_guard inner(mutex_);
-            done = std::move(map_fetch_);
-          }
-          owner_->OnMap(done->TakeMap(), done->name());
-        });
-    fetch = map_fetch_.get();
-  }
-  fetch->Start();
+  map_call_ = std::make_unique<GrpcMapCall>(
+      address_, grpc_->channel(), owner_->Grpc()->queue(), [this] {
+        std::unique_lock inner(mutex_);
+        const std::unique_ptr<GrpcMapCall> done = std::move(map_call_);
+        inner.unlock();
+        owner_->OnMap(done->TakeMap(), done->name());
+      });
+  GrpcMapCall* const call = map_call_.get();
+  lock.unlock();
+  call->Start();
 }
 
 // ---- the beginning ----
 
-void ServerLink::ConnectAhead() {
-  Connection* connection = nullptr;
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_ || connection_ != nullptr || uses_grpc_) return;
-    connection_ = std::make_unique<Connection>();
-    connection = connection_.get();
-    connection->spare = true;
-    ++connection->holders;
-  }
-  Connect(connection);
-  Release(connection);
+ServerLink::ConnectionPtr ServerLink::NewConnection() {
+  connection_ = ConnectionPtr(new Connection, [this](Connection* ended) {
+    OnEnded(std::unique_ptr<Connection>(ended));
+  });
+  carrier_ = Carrier::kFrames;
+  return connection_;
 }
 
-void ServerLink::Connect(Connection* connection) {
-  bool too_soon = false;
+ServerLink::ConnectionPtr ServerLink::Current() {
+  const std::lock_guard lock(mutex_);
+  return connection_;
+}
+
+void ServerLink::ConnectAhead() {
+  ConnectionPtr connection;
   {
     const std::lock_guard lock(mutex_);
-    const Instant now = Now();
-    too_soon = now < next_connect_;
-    if (too_soon) {
-      connection->why = problem_;
-      connection->give_up_at = now;
-    } else {
-      connection->tried = true;
-      ++connection->holders;
-    }
+    if (stopped_ || carrier_ != Carrier::kNone) return;
+    connection = NewConnection();
+    connection->spare = true;
   }
-  if (too_soon) {
-    // Told from another thread than the one that asks.
-    loop_->Wake();
-    return;
+  Connect(connection);
+}
+
+void ServerLink::Connect(const ConnectionPtr& connection) {
+  connection->health = owner_->Health(node_);
+  if (const Instant now = Now(); connection->health.IsPaused(now)) {
+    const std::lock_guard lock(mutex_);
+    connection->Enter(kPaused, now);
+    return loop_->Wake();
   }
-  // Lets go also when the answer is dropped.
-  struct Hold {
-    Hold(ServerLink* l, Connection* c) : link(l), connection(c) {}
-    Hold(Hold&& other) noexcept
-        : link(std::exchange(other.link, nullptr)),
-          connection(other.connection) {}
-    ~Hold() {
-      if (link != nullptr) link->Release(connection);
-    }
-    ServerLink* link;
-    Connection* connection;
-  };
   resolver_->Resolve(
-      address_, [hold = Hold(this, connection)](
-                    absl::StatusOr<AddressResolver::Addresses> addresses) {
-        if (!addresses.ok()) {
-          hold.link->Break(hold.connection,
-                           std::string(addresses.status().message()));
-          return;
-        }
-        hold.connection->addresses = *std::move(addresses);
-        hold.link->TryNext(hold.connection);
+      address_,
+      [this, connection](absl::StatusOr<AddressResolver::Addresses> addresses) {
+        if (addresses.ok()) connection->addresses = *std::move(addresses);
+        TryNext(connection.get(), std::string(addresses.status().message()));
       });
 }
 
-void ServerLink::TryNext(Connection* connection) {
-  std::string why = connection->why;
+// `why` explains the failure if no address is left.
+void ServerLink::TryNext(Connection* connection, std::string why) {
   Stream before;
   {
     const std::lock_guard lock(mutex_);
-    if (connection->broken) return;
+    if (connection->state == kClosed) return;
     std::swap(before, connection->stream);
   }
   if (before) loop_->Unwatch(before.fd());
@@ -496,77 +398,66 @@ void ServerLink::TryNext(Connection* connection) {
     const int fd = socket.fd();
     {
       const std::lock_guard lock(mutex_);
-      if (connection->broken) return;
+      if (!connection->Enter(kConnecting, Now() + kConnectTimeout)) return;
       connection->stream = Stream(std::move(socket));
-      connection->state = Connection::State::kConnecting;
-      connection->give_up_at = Now() + kConnectTimeout;
     }
-    loop_->Watch(fd, EPOLLIN | EPOLLOUT, this);
-    return;
+    return loop_->Watch(fd, EPOLLIN | EPOLLOUT, this);
   }
-  if (why.empty()) {
-    why = absl::StrCat("no connection within ", kConnectTimeoutMs, " ms");
-  }
-  Break(connection, std::move(why));
+  Close(connection, why);
 }
 
 void ServerLink::OnConnected(Connection* connection) {
   const int fd = connection->stream.fd();
   if (IsConnecting(fd)) return;
-  if (const int error = ErrorOf(fd)) {
-    connection->why = strerror(error);
-    TryNext(connection);
-    return;
-  }
+  const int error = ErrorOf(fd);
+  if (error != 0) return TryNext(connection, strerror(error));
   bool with_tls = false;
   {
     const std::lock_guard lock(mutex_);
-    connection->give_up_at += kConnectTimeout * (slowness_ - 1);
     with_tls = with_tls_;
     if (with_tls) connection->tls_generation = security_->tls->generation();
-    connection->state =
-        with_tls ? Connection::State::kSecuring : Connection::State::kGreeting;
+    connection->Enter(with_tls ? kSecuring : kGreeting,
+                      connection->deadline +
+                          kConnectTimeout * (connection->health.backoff() - 1));
   }
-  if (!with_tls) {
-    Greet(connection);
-    return;
-  }
+  if (!with_tls) return Greet(connection);
+  owner_->OnHandshake(node_);
   // A socket that is new takes it.
   const iovec magic = {const_cast<char*>(kTlsMagic.data()), kTlsMagic.size()};
   connection->stream.Write({&magic, 1});
   connection->stream.BeginTls(*security_->tls, /*as_server=*/false);
-  if (Secure(connection)) Greet(connection);
+  Secure(connection);
 }
 
-bool ServerLink::Secure(Connection* connection) {
+void ServerLink::Secure(Connection* connection) {
   const Stream::Handshake step = connection->stream.Shake();
   if (step == Stream::Handshake::kReads || step == Stream::Handshake::kWrites) {
-    loop_->Change(connection->stream.fd(),
-                  step == Stream::Handshake::kReads ? EPOLLIN : EPOLLOUT, this);
-    return false;
+    return loop_->Change(connection->stream.fd(),
+                         step == Stream::Handshake::kReads ? EPOLLIN : EPOLLOUT,
+                         this);
   }
   const absl::Status known =
       step == Stream::Handshake::kFailed
           ? connection->stream.status()
           : security_->tls->CheckServer(connection->stream.principal().get());
-  if (!known.ok()) {
-    if (step != Stream::Handshake::kFailed || IsTlsRejection(known)) {
-      const absl::string_view why = known.message();
-      NoteRejection(
-          absl::StrContains(why, "alert handshake failure") ? Rejected::kTls
-          : absl::StrContains(why, " alert ") ? Rejected::kClientCertificate
-                                              : Rejected::kServerCertificate,
-          why);
-    }
-    Break(connection, std::string(known.message()));
-    return false;
+  if (known.ok()) return Greet(connection);
+  const absl::string_view why = known.message();
+  if (step == Stream::Handshake::kFailed && !IsTlsRejection(known)) {
+    return Close(connection, why);
   }
-  const std::lock_guard lock(mutex_);
-  connection->state = Connection::State::kGreeting;
-  return true;
+  CloseAsRejected(
+      connection,
+      absl::StrContains(why, "alert handshake failure") ? Rejected::kTls
+      : absl::StrContains(why, " alert ") ? Rejected::kClientCertificate
+                                          : Rejected::kServerCertificate,
+      why);
 }
 
 void ServerLink::Greet(Connection* connection) {
+  {
+    const std::lock_guard lock(mutex_);
+    connection->Enter(kGreeting, connection->deadline);
+  }
   connection->group = owner_->FirstGroup(node_);
   // Nobody else may read the token.
   std::string opening = Opening(
@@ -574,43 +465,37 @@ void ServerLink::Greet(Connection* connection) {
   const iovec bytes = {opening.data(), opening.size()};
   if (connection->stream.Write({&bytes, 1}) !=
       static_cast<ssize_t>(opening.size())) {
-    Break(connection, kEnded);
-    return;
+    return Close(connection, kEnded);
   }
-  connection->why.clear();
   loop_->Change(connection->stream.fd(), EPOLLIN, this);
 }
 
 // ---- receiving ----
 
 void ServerLink::OnReady() {
-  Connection* connection = nullptr;
-  auto state = Connection::State::kFinding;
+  ConnectionPtr connection;
+  auto state = kClosed;
   {
     const std::lock_guard lock(mutex_);
-    connection = connection_.get();
-    if (connection == nullptr || connection->broken || connection->taking) {
-      return;
-    }
-    connection->taking = true;
-    ++connection->holders;
+    if (!connection_ || std::exchange(connection_->taking, true)) return;
+    connection = connection_;
     state = connection->state;
   }
   Arrived arrived;
-  if (state == Connection::State::kConnecting) {
-    OnConnected(connection);
-  } else if (state == Connection::State::kSecuring) {
-    if (Secure(connection)) Greet(connection);
-  } else if (state != Connection::State::kFinding) {
-    SendRest(connection);
-    arrived = Read(connection);
+  if (state == kConnecting) {
+    OnConnected(connection.get());
+  } else if (state == kSecuring) {
+    Secure(connection.get());
+  } else if (state >= kGreeting) {
+    SendRest(connection.get());
+    arrived = Read(connection.get());
   }
   {
     const std::lock_guard lock(mutex_);
     connection->taking = false;
+    if (arrived.greeted) connection->deadline = kNever;  // It opens next.
   }
-  Tell(connection, std::move(arrived));
-  Release(connection);
+  Tell(connection.get(), std::move(arrived));
 }
 
 ServerLink::Arrived ServerLink::Read(Connection* connection) {
@@ -642,19 +527,7 @@ ServerLink::Arrived ServerLink::Read(Connection* connection) {
       if (static_cast<size_t>(n) < room.size()) break;
     }
   }
-  if (connection->server_name.empty() &&
-      (absl::IsFailedPrecondition(arrived.status) ||
-       IsTlsRejection(arrived.status))) {
-    NoteRejection(IsTlsRejection(arrived.status)
-                      ? Rejected::kClientCertificate
-                      : RejectedByServer(*connection),
-                  arrived.status.message());
-  }
-  // gRPC ends a connection that begins with what it does not know.
-  // One with TLS knows them.
-  arrived.no_frames = !arrived.status.ok() && connection->server_name.empty() &&
-                      !absl::IsFailedPrecondition(arrived.status) &&
-                      !connection->stream.has_tls();
+  arrived.before_hello = connection->server_name.empty();
   return arrived;
 }
 
@@ -712,18 +585,11 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
 
 void ServerLink::Tell(Connection* connection, Arrived arrived) {
   if (arrived.greeted) {
-    owner_->OnHello(node_, arrived.cluster);
-    if (connection->group && !arrived.leader.empty()) {
-      owner_->OnOtherLeader(node_, *connection->group, arrived.leader);
-    }
+    owner_->OnHello(node_, arrived.cluster, connection->group, arrived.leader);
     {
       const std::lock_guard lock(mutex_);
-      connection->state = Connection::State::kOpen;
-      connection->give_up_at =
-          connection->spare ? Now() + kSpareLifetime : kNever;
-      next_connect_ = 0;
-      slowness_ = 1;
-      rejection_.clear();
+      connection->Enter(kOpen,
+                        connection->spare ? Now() + kSpareLifetime : kNever);
       if (grpc_ != nullptr) grpc_->OnFramesWork();
     }
     Pump();
@@ -742,7 +608,7 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
     bool awaited = false;
     {
       const std::lock_guard lock(mutex_);
-      awaited = std::exchange(connection->map_by, kNever) != kNever;
+      awaited = std::exchange(map_by_, kNever) != kNever;
     }
     std::string name;
     const auto address = kv::Address::Parse(address_);
@@ -752,29 +618,44 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
     }
     if (awaited) owner_->OnMap(std::move(arrived.map), name);
   }
-  if (!arrived.status.ok()) {
-    Break(connection, std::string(arrived.status.message()), arrived.no_frames);
+  if (arrived.status.ok()) return;
+  const absl::string_view why = arrived.status.message();
+  if (!arrived.before_hello) {
+    Close(connection, why);
+  } else if (IsTlsRejection(arrived.status)) {
+    CloseAsRejected(connection, Rejected::kClientCertificate, why);
+  } else if (absl::IsFailedPrecondition(arrived.status)) {
+    CloseAsRejected(connection, RejectedByServer(*connection), why);
+  } else {
+    // gRPC ends a connection that begins with what it does not know. A server
+    // with TLS knows frames.
+    Close(connection, why, LinkFailure::kDropped,
+          /*no_frames=*/!connection->stream.has_tls());
   }
 }
 
 // ---- the end ----
 
-void ServerLink::Break(Connection* connection, std::string why,
-                       bool no_frames) {
+void ServerLink::Close(Connection* connection, absl::string_view why,
+                       LinkFailure failure, bool no_frames) {
   int fd = -1;
   {
     const std::lock_guard lock(mutex_);
-    if (connection->broken) return;
-    connection->broken = true;
+    const auto state = std::exchange(connection->state, kClosed);
+    if (state == kClosed) return;
+    connection->closed_in = state;
+    connection->failure = state == kPaused       ? LinkFailure::kPaused
+                          : state <= kConnecting ? LinkFailure::kUnreachable
+                          : state >= kOpen       ? LinkFailure::kLost
+                                                 : failure;
+    connection->why = std::string(why);
     connection->no_frames = no_frames;
-    connection->why = std::move(why);
     fd = connection->stream.fd();
+    connection_.reset();  // The caller holds another pointer.
   }
-  if (fd >= 0) {
-    loop_->Unwatch(fd);
-    shutdown(fd, SHUT_RDWR);
-  }
-  Release(connection);
+  if (fd < 0) return;
+  loop_->Unwatch(fd);
+  shutdown(fd, SHUT_RDWR);
 }
 
 Rejected ServerLink::RejectedByServer(const Connection& connection) const {
@@ -785,147 +666,108 @@ Rejected ServerLink::RejectedByServer(const Connection& connection) const {
              : Rejected::kClientCertificate;
 }
 
-void ServerLink::NoteRejection(Rejected what, absl::string_view reason) {
+void ServerLink::CloseAsRejected(Connection* connection, Rejected what,
+                                 absl::string_view reason) {
   // An attempt the other way follows, and has the reason that matters.
   if (security_->prefer && security_->tls != nullptr &&
       (what == Rejected::kPlaintext || what == Rejected::kTls)) {
-    return;
+    return Close(connection, reason);
   }
-  const std::lock_guard lock(mutex_);
-  rejection_ = ExplainRejection(what, reason);
+  Close(connection, ExplainRejection(what, reason), LinkFailure::kRejected);
 }
 
-void ServerLink::Release(Connection* connection) {
-  std::unique_ptr<Connection> ended;
-  std::string rejection;
-  bool use_grpc = false;
+void ServerLink::OnEnded(std::unique_ptr<Connection> ended) {
+  // The owner is not told if nothing was lost. But it awaits the outcome of a
+  // spare connection, which was opened for a hello.
+  const bool quiet =
+      ended->IsIdle() &&
+      (ended->closed_in == kDraining ||
+       (ended->spare && (ended->closed_in == kOpen || ended->no_frames)));
+  if (ended->no_frames) {
+    owner_->OnHello(node_, std::nullopt, std::nullopt, "");
+    if (!quiet && !GrpcIsInherited() && UseGrpc()) return;
+  }
+  bool map_due = false;
   {
     const std::lock_guard lock(mutex_);
-    if (--connection->holders > 0) return;
-    ended = std::move(connection_);
-    // The owner awaits the outcome of a connection that is only for a hello.
-    ended->drained |=
-        ended->spare && ended->out_operations == 0 &&
-        (ended->state == Connection::State::kOpen || ended->no_frames);
-    use_grpc =
-        ended->no_frames && !ended->drained && !stopped_ && !GrpcIsInherited();
-    if (!use_grpc && !ended->drained && ended->tried &&
-        ended->state != Connection::State::kOpen) {
-      if (ended->state == Connection::State::kFinding ||
-          ended->state == Connection::State::kConnecting) {
-        rejection_.clear();
-      } else if (security_->prefer) {
-        with_tls_ = !with_tls_;
-      }
-      const Instant now = Now();
-      next_connect_ = now + WithJitter(kReconnectPause * slowness_, now);
-      problem_ = ended->why;
+    carrier_ = Carrier::kNone;
+    asks_map_ = false;
+    map_due = std::exchange(map_by_, kNever) != kNever;
+    if (security_->prefer && !quiet &&
+        (ended->closed_in == kSecuring || ended->closed_in == kGreeting)) {
+      with_tls_ = !with_tls_;
     }
-    if (use_grpc) rejection_.clear();
-    rejection = rejection_;
   }
-  const bool map_due = ended->map_by != kNever;
-  if (ended->no_frames) owner_->OnHello(node_, std::nullopt);
-  if (use_grpc) {
-    UseGrpc(map_due);
-    return;
-  }
-  if (ended->drained) {
-    // Nothing was lost, and what is waiting takes a new connection.
-    if (!ended->spare || owner_->Waiting(node_) > 0) Pump();
-  } else if (rejection.empty()) {
-    owner_->OnBroken(node_, ended->why);
-  } else {
-    owner_->OnRejected(node_, rejection);
+  if (!quiet) {
+    owner_->OnFailure(node_, ended->failure, ended->why);
+  } else if (!ended->spare || owner_->Waiting(node_) > 0) {
+    Pump();
   }
   if (map_due) owner_->OnMap(nullptr, "");
 }
 
 void ServerLink::CloseQuietly(bool only_if_unused) {
-  Connection* connection = nullptr;
+  ConnectionPtr connection;
   {
     const std::lock_guard lock(mutex_);
-    connection = connection_.get();
-    if (connection == nullptr || connection->broken ||
-        connection->state != Connection::State::kOpen ||
+    if (!connection_ || connection_->state != kOpen ||
         (only_if_unused &&
-         (std::exchange(connection->used, false) || connection->writing ||
-          connection->out_operations > 0))) {
+         (std::exchange(connection_->used, false) || !connection_->IsIdle()))) {
       return;
     }
     // It sends nothing more, and is replaced only if a request is waiting.
-    connection->drain_by = Now();
+    connection = connection_;
+    connection->Enter(kDraining, kNever);
     connection->spare = true;
-    connection->drained = connection->out_operations == 0;
-    ++connection->holders;
   }
-  Break(connection, kEnded);
-  Release(connection);
+  Close(connection.get(), kEnded);
 }
 
 void ServerLink::Stop() {
-  Connection* connection = nullptr;
   NodeStream* grpc = nullptr;
   {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
-    connection = connection_.get();
-    if (connection != nullptr) ++connection->holders;
     grpc = grpc_.get();
-    if (map_fetch_ != nullptr) map_fetch_->Cancel();
+    if (map_call_ != nullptr) map_call_->Cancel();
   }
   if (grpc != nullptr) grpc->Stop();
-  if (connection != nullptr) {
-    Break(connection, kEnded);
-    Release(connection);
-  }
+  if (const auto connection = Current()) Close(connection.get(), kEnded);
 }
 
 bool ServerLink::IsOpen() {
   const std::lock_guard lock(mutex_);
-  return connection_ != nullptr || map_fetch_ != nullptr ||
+  return carrier_ == Carrier::kFrames || map_call_ != nullptr ||
          (grpc_ != nullptr && grpc_->HasCall());
-}
-
-bool ServerLink::InHandshake(bool or_spare) {
-  const std::lock_guard lock(mutex_);
-  return connection_ != nullptr && connection_->tls_generation != 0 &&
-         (or_spare || !connection_->spare) &&
-         connection_->state != Connection::State::kOpen;
 }
 
 // ---- servers without frames ----
 
 NodeStream* ServerLink::Grpc() {
-  const std::lock_guard lock(mutex_);
-  if (!uses_grpc_) return nullptr;
-  if (!grpc_starts_ && !grpc_->HasCall()) {
-    uses_grpc_ = false;
-    return nullptr;
+  if (carrier_ == Carrier::kGrpc && !grpc_->HasCall()) {
+    carrier_ = Carrier::kNone;
   }
-  return grpc_.get();
+  return carrier_ >= Carrier::kStartingGrpc ? grpc_.get() : nullptr;
 }
 
-void ServerLink::UseGrpc(bool ask_map) {
+bool ServerLink::UseGrpc() {
   GrpcQueue* const queue = owner_->Grpc();
-  NodeStream* grpc = nullptr;
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_) return;
-    if (grpc_ == nullptr) {
-      grpc_ =
-          std::make_unique<NodeStream>(node_, address_, owner_, queue->queue());
-    }
-    uses_grpc_ = true;
-    grpc_starts_ = true;
-    grpc = grpc_.get();
+  std::unique_lock lock(mutex_);
+  if (stopped_) return false;
+  if (grpc_ == nullptr) {
+    grpc_ =
+        std::make_unique<NodeStream>(node_, address_, owner_, queue->queue());
   }
+  carrier_ = Carrier::kStartingGrpc;
+  asks_map_ = false;
+  const bool ask_map = std::exchange(map_by_, kNever) != kNever;
+  NodeStream* const grpc = grpc_.get();
+  lock.unlock();
   grpc->Pump();
-  {
-    const std::lock_guard lock(mutex_);
-    grpc_starts_ = false;
-  }
-  if (ask_map) AskMapByGrpc();
+  if (ask_map) AskMap(Now());  // by gRPC, even if the stream has failed by now
+  lock.lock();
+  carrier_ = Carrier::kGrpc;
+  return true;
 }
 
 }  // namespace kv739::client

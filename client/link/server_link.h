@@ -8,10 +8,10 @@
 // what has come. `mutex_` guards flags alone, and is not held while bytes are
 // built, sent or received.
 //
-// A connection ends when no thread is inside it any more; only then the owner
-// hears OnBroken(), so nothing can be taken for a connection whose end was
-// already told. It also hears OnBroken() while a slow TLS handshake continues,
-// on which nothing has been sent.
+// Each thread that uses a connection holds a shared pointer to it, and so does
+// the link until the connection is closed. The owner hears of its end when the
+// last pointer goes, so nothing can be taken for a connection whose end was
+// already told. No pointer may therefore be dropped while `mutex_` is held.
 #ifndef KV739_CLIENT_LINK_SERVER_LINK_H_
 #define KV739_CLIENT_LINK_SERVER_LINK_H_
 
@@ -60,51 +60,69 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   void Disconnect() override { CloseQuietly(/*only_if_unused=*/false); }
   void Stop() override;
   bool IsOpen() override;
-  bool InHandshake(bool or_spare) override;
 
  private:
   struct Connection;
   struct Arrived;
+  using ConnectionPtr = std::shared_ptr<Connection>;
+  // The state of a connection only moves down this list.
+  enum State : uint8_t {
+    kResolving,
+    kPaused,  // The server's health forbids an attempt; the next tick says so.
+    kConnecting,
+    kSecuring,
+    kGreeting,
+    kOpen,
+    kDraining,  // It sends nothing more, and waits for its answers.
+    kClosed,
+  };
+  // Says what carries the requests. kFrames lasts until a closed connection has
+  // ended, so that there is never a second one.
+  enum class Carrier : uint8_t { kNone, kFrames, kStartingGrpc, kGrpc };
 
   void Pump(bool hold);
-  // True: `writing` is the caller's.
-  bool MaySend(Connection* connection, bool hold, size_t waiting)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Sends what is waiting; true when there may be more.
-  bool SendBatch(Connection* connection);
+  bool SendBatch(Connection* connection, bool ask_map);
+  // Acts on the connection's deadline, and on reloaded TLS files.
+  void CheckDeadline(Connection* connection, Instant now);
 
-  // Reconnects after the TLS files have been reloaded.
-  void ReplaceIfOutdated(Instant now);
-
-  void Connect(Connection* connection);
-  void TryNext(Connection* connection);
+  ConnectionPtr NewConnection() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the connection unless it is closed.
+  ConnectionPtr Current() ABSL_LOCKS_EXCLUDED(mutex_);
+  void Connect(const ConnectionPtr& connection);
+  void TryNext(Connection* connection, std::string why);
   void OnConnected(Connection* connection);
-  // Does the next step of the handshake; true when it is over.
-  bool Secure(Connection* connection);
+  // Does the next step of the TLS handshake, and greets after the last.
+  void Secure(Connection* connection);
   void Greet(Connection* connection);
 
   void OnReady() override;
-  Arrived Read(Connection* connection);
-  absl::Status TakeFrames(Connection* connection, Arrived* arrived);
-  absl::Status OnFrame(Connection* connection, const Frame& frame,
-                       Arrived* arrived);
+  static Arrived Read(Connection* connection);
+  static absl::Status TakeFrames(Connection* connection, Arrived* arrived);
+  static absl::Status OnFrame(Connection* connection, const Frame& frame,
+                              Arrived* arrived);
   void Tell(Connection* connection, Arrived arrived);
   // Sends more of what the socket did not take.
   void SendRest(Connection* connection);
   // False when the socket has not taken all.
   bool Send(Connection* connection, FrameType type);
 
-  void Break(Connection* connection, std::string why, bool no_frames = false);
+  // Closes the connection, which the caller holds. `failure` counts only
+  // between the TCP connection and the hello; otherwise the state implies it.
+  void Close(Connection* connection, absl::string_view why,
+             LinkFailure failure = LinkFailure::kDropped,
+             bool no_frames = false);
+  void CloseAsRejected(Connection* connection, Rejected what,
+                       absl::string_view reason);
   void CloseQuietly(bool only_if_unused);
   // What the server has rejected, judging by what `connection` has presented.
   Rejected RejectedByServer(const Connection& connection) const;
-  // Before Break().
-  void NoteRejection(Rejected what, absl::string_view reason);
-  void Release(Connection* connection);
+  // Runs when the last pointer to the connection has gone.
+  void OnEnded(std::unique_ptr<Connection> ended);
   // By gRPC: the stream, or none while frames are the way.
-  NodeStream* Grpc();
-  void UseGrpc(bool ask_map);
-  void AskMapByGrpc();
+  NodeStream* Grpc() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns false if the link has stopped.
+  bool UseGrpc();
 
   const NodeIndex node_;
   const std::string address_;
@@ -114,24 +132,16 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   const Security* const security_;
 
   std::mutex mutex_;
-  std::unique_ptr<Connection> connection_ ABSL_GUARDED_BY(mutex_);
+  Carrier carrier_ ABSL_GUARDED_BY(mutex_) = Carrier::kNone;
+  ConnectionPtr connection_ ABSL_GUARDED_BY(mutex_);  // null once it is closed
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  // After a failure: when the next attempt may be made, and what was wrong.
-  Instant next_connect_ ABSL_GUARDED_BY(mutex_) = 0;
-  std::string problem_ ABSL_GUARDED_BY(mutex_);
-  // Multiplies the time for a hello and the pause. It doubles while the server
-  // accepts connections but is too slow to respond.
-  int slowness_ ABSL_GUARDED_BY(mutex_) = 1;
-  // Kept until a connection opens or the server cannot be reached at all: a
-  // rejected attempt may also end in a reset that hides the reason.
-  std::string rejection_ ABSL_GUARDED_BY(mutex_);
-  // Made for a server without frames, and kept.
-  std::unique_ptr<NodeStream> grpc_ ABSL_GUARDED_BY(mutex_);
-  bool uses_grpc_ ABSL_GUARDED_BY(mutex_) = false;
   // Where TLS is preferred: how it is tried next.
   bool with_tls_ ABSL_GUARDED_BY(mutex_);
-  bool grpc_starts_ ABSL_GUARDED_BY(mutex_) = false;
-  std::unique_ptr<GrpcMapCall> map_fetch_ ABSL_GUARDED_BY(mutex_);
+  bool asks_map_ ABSL_GUARDED_BY(mutex_) = false;    // in the next message
+  Instant map_by_ ABSL_GUARDED_BY(mutex_) = kNever;  // when the map is due
+  // Made for a server without frames, and kept.
+  std::unique_ptr<NodeStream> grpc_ ABSL_GUARDED_BY(mutex_);
+  std::unique_ptr<GrpcMapCall> map_call_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kv739::client

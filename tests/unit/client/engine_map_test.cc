@@ -61,19 +61,6 @@ TEST(EngineMapTest, AFailedFetchIsRetriedAtTheServerThatReportsANewerMap) {
       << "its own fetch has failed";
 }
 
-TEST(EngineMapTest, APostponedFetchGoesToTheServerThatReportsANewerMap) {
-  Engine engine(MapOf(5), {.seed = 1});
-  const NodeIndex postponed = FailFirstConnection(engine);
-  EXPECT_EQ(engine.ExpediteMapFetch(), std::nullopt);
-
-  const NodeIndex responder = (postponed + 1) % 5;
-  engine.OnAnswers(responder, {}, 1, 0);
-  EXPECT_EQ(engine.ExpediteMapFetch(), responder);
-  engine.OnMap(nullptr, 0);
-  EXPECT_TRUE(engine.router().AskedInVain(responder));
-  EXPECT_FALSE(engine.router().AskedInVain(postponed));
-}
-
 // One that answers all the time is not asked again and again meanwhile.
 TEST(EngineMapTest, AllServersOfTheFileAreAskedWhileOneAnswers) {
   Engine engine(MapOf(5), {.seed = 1});

@@ -384,7 +384,7 @@ TEST_F(EngineTest, ARejectedClientIsDeniedAndNotToldOfAnOutage) {
       for (const auto& done : effects.done) done_.push_back(done);
       for (NodeIndex node : effects.send) {
         if (reject && node != 0) {
-          engine_.OnRejected(node, "unknown token", now_);
+          engine_.OnBroken(node, "unknown token", now_, LinkFailure::kRejected);
         } else {
           engine_.OnBroken(node, "connection refused", now_);
         }
@@ -1276,7 +1276,7 @@ TEST_F(EngineTest, StaleReadsLeaveOutWhoHasFailed) {
   for (int i = 0; i < 10; ++i) nodes.insert(read());
   EXPECT_THAT(nodes, SizeIs(4));
   EXPECT_FALSE(nodes.contains(3));
-  Advance(kShun);
+  Advance(kProbeInterval);
   for (int i = 0; i < 5; ++i) nodes.insert(read());
   EXPECT_TRUE(nodes.contains(3));
 }
@@ -1319,12 +1319,12 @@ TEST_F(FrozenServersTest, StaleReadsWaitForEachOnlyOnce) {
   ReadFor(80 * kSecond, 2);  // long enough to try all 40
   unanswered_ = 0;
   EXPECT_EQ(ReadFor(20 * kSecond, 2).size(), 20'000);
-  EXPECT_LE(unanswered_, 40 * (20 * kSecond / kShun));
+  EXPECT_LE(unanswered_, 40 * (20 * kSecond / kProbeInterval));
 }
 
 TEST_F(FrozenServersTest, StaleReadsReturnToThoseThatRecover) {
   ReadFor(80 * kSecond, 2);
-  const auto responders = ReadFor(2 * kShun, 1);
+  const auto responders = ReadFor(2 * kProbeInterval, 1);
   for (NodeIndex node = 1; node < 100; node += 5) {
     EXPECT_GT(responders.count(node), 10) << "server " << node;
   }

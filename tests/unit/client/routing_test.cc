@@ -39,18 +39,18 @@ TEST(RouterTest, FollowsTheNamedLeader) {
   Router router(MapOf(5), 0);
   const NodeIndex first = *router.Target(kGroup);
   const NodeIndex other = (first + 2) % 5;
-  EXPECT_TRUE(router.NotLeader(kGroup, first, router.AddressOf(other)));
+  EXPECT_TRUE(router.NotLeader(kGroup, first, router.AddressOf(other), 0));
   EXPECT_EQ(router.Target(kGroup), other);
 }
 
 TEST(RouterTest, OfManyFailuresOfOneMemberTheFirstMovesTheGroupOn) {
   Router router(MapOf(5), 0);
   const NodeIndex first = *router.Target(kGroup);
-  router.Failed(kGroup, first);
+  router.Failed(kGroup, first, 0);
   const NodeIndex second = *router.Target(kGroup);
   EXPECT_NE(second, first);
-  router.Failed(kGroup, first);
-  EXPECT_FALSE(router.NotLeader(kGroup, first, ""));
+  router.Failed(kGroup, first, 0);
+  EXPECT_FALSE(router.NotLeader(kGroup, first, "", 0));
   EXPECT_EQ(router.Target(kGroup), second);
 }
 
@@ -59,7 +59,7 @@ TEST(RouterTest, FailuresVisitEveryMember) {
   std::set<NodeIndex> visited;
   for (int i = 0; i < 5; ++i) {
     visited.insert(*router.Target(kGroup));
-    router.Failed(kGroup, *router.Target(kGroup));
+    router.Failed(kGroup, *router.Target(kGroup), 0);
   }
   EXPECT_EQ(visited.size(), 5u);
 }
@@ -68,11 +68,11 @@ TEST(RouterTest, NamesThatAreNoneOrTheMemberItselfAreNotFollowed) {
   Router router(MapOf(5), 0);
   for (const char* name : {"", "nonsense", ":1", "host:99999999"}) {
     const NodeIndex node = *router.Target(kGroup);
-    EXPECT_FALSE(router.NotLeader(kGroup, node, name)) << name;
+    EXPECT_FALSE(router.NotLeader(kGroup, node, name, 0)) << name;
     EXPECT_NE(router.Target(kGroup), node) << name;
   }
   const NodeIndex node = *router.Target(kGroup);
-  EXPECT_FALSE(router.NotLeader(kGroup, node, router.AddressOf(node)));
+  EXPECT_FALSE(router.NotLeader(kGroup, node, router.AddressOf(node), 0));
   EXPECT_NE(router.Target(kGroup), node);
 }
 
@@ -80,7 +80,7 @@ TEST(RouterTest, AddressesAreBounded) {
   Router router(MapOf(5), 0);
   for (size_t i = 0; i < 3 * kMaxAddresses; ++i) {
     router.NotLeader(kGroup, *router.Target(kGroup),
-                     "10.1.0.1:" + std::to_string(1 + i % 60000));
+                     "10.1.0.1:" + std::to_string(1 + i % 60000), 0);
   }
   EXPECT_LE(router.node_count(), kMaxAddresses);
 }
@@ -88,7 +88,7 @@ TEST(RouterTest, AddressesAreBounded) {
 TEST(RouterTest, TakesNewerMapsOfItsClusterAlone) {
   Router router(MapOf(10), 0);
   const NodeIndex leader = *router.Target(kGroup) == 3 ? 2 : 3;
-  router.NotLeader(kGroup, *router.Target(kGroup), router.AddressOf(leader));
+  router.NotLeader(kGroup, *router.Target(kGroup), router.AddressOf(leader), 0);
 
   kv::ClusterMap next = MapOf(10);
   EXPECT_EQ(router.epoch(), 0u) << "the file's map is a guess";
@@ -113,9 +113,9 @@ TEST(RouterTest, UnknownGroupHasNoTarget) {
   const raft::GroupId unknown{77};
   EXPECT_EQ(router.Target(unknown), std::nullopt);
   EXPECT_EQ(router.MemberCount(unknown), 0u);
-  router.Failed(unknown, 0);
+  router.Failed(unknown, 0, 0);
   router.Succeeded(unknown, 0);
-  EXPECT_FALSE(router.NotLeader(unknown, 0, "10.0.0.1:5001"));
+  EXPECT_FALSE(router.NotLeader(unknown, 0, "10.0.0.1:5001", 0));
 }
 
 // The id of a cluster is made from the file that it began with.
@@ -162,13 +162,13 @@ TEST(RouterTest, ServersThatAreSpelledOtherwiseAreLearned) {
   for (int i = 0; i < 5; ++i) {
     const NodeIndex node = *router.Target(kGroup);
     members.insert(router.AddressOf(node));
-    router.Failed(kGroup, node);
+    router.Failed(kGroup, node, 0);
   }
   EXPECT_EQ(members, (std::set<std::string>{"10.0.0.1:5000", "10.0.0.1:5001",
                                             "10.0.0.1:5002", "10.0.0.1:5003",
                                             "10.0.0.1:5004"}))
       << "they are reached as the file says";
-  EXPECT_TRUE(router.NotLeader(kGroup, *router.Target(kGroup), "db:5002"));
+  EXPECT_TRUE(router.NotLeader(kGroup, *router.Target(kGroup), "db:5002", 0));
   EXPECT_EQ(router.AddressOf(*router.Target(kGroup)), "10.0.0.1:5002");
 }
 
@@ -180,9 +180,9 @@ TEST(RouterTest, ANameIsGivenUpWhenAnotherServerAnswersThere) {
   router.GaveNoMap(2);
   ASSERT_TRUE(router.Update(MapOf(3, "db"), 0));
   while (*router.Target(kGroup) != 0) {
-    router.Failed(kGroup, *router.Target(kGroup));
+    router.Failed(kGroup, *router.Target(kGroup), 0);
   }
-  EXPECT_TRUE(router.NotLeader(kGroup, 0, "db:5000"));
+  EXPECT_TRUE(router.NotLeader(kGroup, 0, "db:5000", 0));
   EXPECT_EQ(router.AddressOf(*router.Target(kGroup)), "db:5000");
 }
 
