@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <atomic>
 #include <filesystem>
-#include <random>
 #include <utility>
 #include <vector>
 
@@ -27,6 +26,7 @@
 #include "server/auth/access_setup.h"
 #include "server/auth/token_expiry.h"
 #include "server/base/clock.h"
+#include "server/base/device_random.h"
 #include "server/base/durable_file.h"
 #include "server/base/identity_file.h"
 #include "server/base/notification.h"
@@ -41,7 +41,6 @@
 #include "server/host/reader_jobs.h"
 #include "server/http/server.h"
 #include "server/join/data_directory.h"
-#include "server/join/dns_wait.h"
 #include "server/join/joining.h"
 #include "server/join/node_questions.h"
 #include "server/join/single_server.h"
@@ -103,16 +102,6 @@ void LogAwaitRestore(const kv::ClusterMap& map) {
             "--await-restore has no effect, because the cluster is not new");
   }
 }
-
-class DeviceRandom : public raft::Random {
- public:
-  uint64_t Next() override {
-    return uint64_t{device_()} << 32 | uint64_t{device_()};
-  }
-
- private:
-  std::random_device device_;
-};
 
 class NodeImpl : public Node {
  public:
@@ -377,8 +366,8 @@ absl::Status NodeImpl::FindSelf(MembershipConfig config) {
   self_ = membership_.self;
   address_ = self_.address.ToString();
   maps_.Begin(membership_.map);
-  probes_->SetReason(membership_.joining ? "joining the cluster"
-                                         : kOpeningStore);
+  probes_->SetReason(membership_.joining() ? "joining the cluster"
+                                           : kOpeningStore);
   if (const auto bind = BindAddress(self_.address); !bind.ok())
     return bind.status();
   // Another server of this host may be joining with the same default ports.
@@ -413,10 +402,11 @@ absl::Status NodeImpl::FindSelf(MembershipConfig config) {
 }
 
 absl::Status NodeImpl::JoinCluster(MembershipConfig config) {
-  if (!membership_.joining) return absl::OkStatus();
+  if (!membership_.joining()) return absl::OkStatus();
   config.on_wait = [this](absl::string_view why) { probes_->SetReason(why); };
-  absl::Status status =
-      Join(config, Questions(self_.address), directory_.get(), &membership_);
+  membership_.directory = std::move(directory_);
+  absl::Status status = Join(config, Questions(self_.address), &membership_);
+  directory_ = std::move(membership_.directory);
   if (status.ok()) maps_.Begin(membership_.map);
   probes_->SetReason(kOpeningStore);
   return status;
@@ -757,7 +747,7 @@ absl::Status NodeImpl::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.zone = zone_;
-  options.all_starting = membership_.all_starting;
+  options.all_starting = !directory_->Vouched().empty();
   options.take_redis_batch = [this](Operation* batch) {
     return redis_batches_->Take(batch);
   };

@@ -24,14 +24,18 @@
 #include <memory>
 #include <string>
 
-#include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/cluster/dns_name.h"
 #include "server/join/first_start.h"
-#include "server/join/joining.h"
 
 namespace kv739::server {
+
+struct Discovery {
+  kv::DnsName name;
+  uint32_t expect = 0;  // the number of founders; 0: this server only joins
+};
 
 struct Discovered {
   enum class Kind : uint8_t {
@@ -44,8 +48,6 @@ struct Discovered {
   std::shared_ptr<const kv::ClusterMap> map;
   std::string reason;  // for kWait
 };
-
-// ---- pure functions ----
 
 // False without --expect. Also false for a pod of a StatefulSet, named
 // SET-ORDINAL.SERVICE, whose ordinal is --expect or more.
@@ -64,16 +66,6 @@ kv::ClusterFile WithServersOf(const kv::ClusterMap& map,
 // Why a founder with the list `own` still waits for those in `asked`.
 std::string WhyFounderWaits(const kv::ClusterMap& own,
                             absl::Span<const Asked> asked);
-
-// ---- blocking ----
-
-// Repeats DecideDiscovery() until it need not wait; CANCELLED after `cancel`. A
-// server that `has_data` does not respond meanwhile, so that no other server
-// takes it for a new one.
-absl::StatusOr<Discovered> Discover(const Discovery& discovery,
-                                    const MembershipConfig& config,
-                                    const ServerQuestions& questions,
-                                    bool has_data);
 
 }  // namespace kv739::server
 

@@ -66,31 +66,6 @@ bool GoesOnWithout(const kv::ClusterMap& map, raft::NodeId id,
   });
 }
 
-// Servers that joined later are not asked, and may be the only ones that have
-// met this one.
-bool HasUnlistedServers(const kv::ClusterMap& map, const kv::ClusterMap& own) {
-  if (KV739_PLANTED(M9_later_servers_are_overlooked)) return false;
-  return absl::c_any_of(map.nodes, [&own](const kv::NodeInfo& node) {
-    return node.state != kv::NodeState::kLeft &&
-           own.FindNode(node.id) == nullptr &&
-           own.FindNode(node.address) == nullptr;
-  });
-}
-
-// Whether a server may have run without meeting those outside its groups and
-// group 0 (server/membership/neighbors.h).
-bool IsSparse(const kv::ClusterMap& map) {
-  return map.nodes.size() > kv::kMostServersOfFullMesh &&
-         !KV739_PLANTED(M9_distant_servers_are_believed);
-}
-
-bool KnowsEarlierDisk(const InquiryReply& reply, raft::NodeId id,
-                      uint64_t reserved) {
-  const auto vouched = reply.vouched.find(id);
-  return reply.met ||
-         (vouched != reply.vouched.end() && vouched->second != reserved);
-}
-
 // The map may have several former servers with this address.
 bool WasDeclaredLost(const kv::ClusterMap& map, const kv::Address& address) {
   return absl::c_any_of(map.nodes, [&](const kv::NodeInfo& node) {
@@ -98,13 +73,81 @@ bool WasDeclaredLost(const kv::ClusterMap& map, const kv::Address& address) {
   });
 }
 
-std::vector<std::string> Silent(absl::Span<const Asked> asked) {
-  std::vector<std::string> names;
-  for (const Asked& other : asked) {
-    if (!other.reply.ok()) names.push_back(other.server.ToString());
-  }
-  return names;
-}
+// What an empty server knows when it has found its address in a running
+// cluster.
+struct Evidence {
+  const kv::ClusterMap& own;
+  const kv::ClusterMap& map;  // the newest of the running servers
+  const kv::NodeInfo& known;  // this server in `map`
+  absl::Span<const Asked> asked;
+  MayLack may_lack;
+  uint64_t reserved;
+  size_t full_mesh_servers;
+};
+
+struct NewIdRule {
+  const char* reason;  // for the server log
+  bool (*applies)(const Evidence&);
+};
+
+// An empty server takes a new id if any of these applies. Under the id of its
+// line, it might vote again on what an earlier disk has voted on. A rule may
+// assume that those before it do not apply.
+constexpr NewIdRule kNewIdRules[] = {
+    {"a recovery has declared it lost",
+     [](const Evidence& e) { return WasDeclaredLost(e.map, e.known.address); }},
+    {"another server has met it",
+     [](const Evidence& e) {
+       return absl::c_any_of(e.asked, [](const Asked& other) {
+         return IsRunning(other) && other.reply->met;
+       });
+     }},
+    {"it had another data directory at the cluster's first start",
+     [](const Evidence& e) {
+       if (KV739_PLANTED(M9_any_disk_passes_as_the_vouched_one)) return false;
+       return absl::c_any_of(e.asked, [&](const Asked& other) {
+         if (!IsRunning(other)) return false;
+         const auto vouched = other.reply->vouched.find(e.known.id);
+         return vouched != other.reply->vouched.end() &&
+                vouched->second != e.reserved;
+       });
+     }},
+    // In a large cluster only its neighbors have met it, and they may be lost.
+    {"the feature level shows that all servers have run",
+     [](const Evidence& e) {
+       return e.map.nodes.size() > e.full_mesh_servers &&
+              AllServersHaveRun(e.map.feature_level) &&
+              !KV739_PLANTED(M9_distant_servers_are_believed);
+     }},
+    {"the cluster map has its address, but the cluster file does not",
+     [](const Evidence& e) {
+       return e.own.FindNode(e.known.address) == nullptr;
+     }},
+    {"a server that joined later had its address",
+     [](const Evidence& e) {
+       return e.own.FindNode(e.known.address)->id != e.known.id;
+     }},
+    // Those servers are not asked, and may be the only ones that have met it.
+    {"the cluster has servers that the cluster file does not list",
+     [](const Evidence& e) {
+       if (KV739_PLANTED(M9_later_servers_are_overlooked)) return false;
+       return absl::c_any_of(e.map.nodes, [&](const kv::NodeInfo& node) {
+         return node.state != kv::NodeState::kLeft &&
+                e.own.FindNode(node.id) == nullptr &&
+                e.own.FindNode(node.address) == nullptr;
+       });
+     }},
+    // A spare has no data that matters, so it need not wait. But a server that
+    // has met it would reject it for ever under the id of its line.
+    {"it is a spare, and a server that does not respond may have met it",
+     [](const Evidence& e) {
+       return e.may_lack != MayLack::kNobody &&
+              IsSpare(e.map, e.known.address) &&
+              absl::c_any_of(e.asked, [](const Asked& other) {
+                return !other.reply.ok();
+              });
+     }},
+};
 
 absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
   return absl::InvalidArgumentError(absl::StrCat(
@@ -115,29 +158,20 @@ absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
       Names(Addresses(map))));
 }
 
-// `error` is that of one silent server, which may run with other certificates.
-FirstStart Wait(std::vector<std::string> silent, absl::string_view error,
-                std::vector<std::string> differences) {
-  FirstStart wait;
-  if (!silent.empty()) {
-    const bool one = silent.size() == 1;
-    differences.insert(
-        differences.begin(),
-        absl::StrCat(
-            "waiting for ", Names(std::move(silent)), ", which ",
-            one ? "is" : "are",
-            " not responding and may hold data of this cluster. Start ",
-            one ? "it" : "them",
-            ", list servers that joined later in the cluster file, or use "
-            "--new-cluster to start without ",
-            one ? "it if it is" : "them if they are", " permanently lost (",
-            error, ")"));
-  }
-  wait.reason = absl::StrJoin(differences, "; ");
-  return wait;
-}
-
 }  // namespace
+
+std::string WhyWaitFor(std::vector<std::string> silent,
+                       absl::string_view error) {
+  const bool one = silent.size() == 1;
+  return absl::StrCat(
+      "waiting for ", Names(std::move(silent)), ", which ", one ? "is" : "are",
+      " not responding and may hold data of this cluster. Start ",
+      one ? "it" : "them",
+      ", list servers that joined later in the cluster file, or use "
+      "--new-cluster to start without ",
+      one ? "it if it is" : "them if they are", " permanently lost (", error,
+      ")");
+}
 
 bool IsRunning(const Asked& asked) {
   return asked.reply.ok() && !asked.reply->is_new;
@@ -211,8 +245,8 @@ absl::StatusOr<Map> NewestMap(absl::Span<const Asked> asked) {
 absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
                                             const kv::Address& listen,
                                             absl::Span<const Asked> asked,
-                                            MayLack may_lack,
-                                            uint64_t reserved) {
+                                            MayLack may_lack, uint64_t reserved,
+                                            size_t full_mesh_servers) {
   const kv::NodeInfo* in_file = own.FindNode(listen);
   absl::StatusOr<Map> running = NewestMap(asked);
   if (!running.ok()) return running.status();
@@ -220,23 +254,15 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
   start.map = *running;
   if (start.map != nullptr) {
     const kv::NodeInfo* known = start.map->FindNode(listen);
-    if (WasDeclaredLost(*start.map, listen)) {
-      start.kind = FirstStart::Kind::kJoin;
-      return start;
-    }
-    if (known == nullptr || known->state == kv::NodeState::kLeft) {
+    if (known == nullptr || (known->state == kv::NodeState::kLeft &&
+                             !WasDeclaredLost(*start.map, listen))) {
       return Stranger(listen, *start.map);
     }
-    const bool met = absl::c_any_of(asked, [&](const Asked& other) {
-      return IsRunning(other) &&
-             KnowsEarlierDisk(*other.reply, known->id, reserved);
-    });
-    const bool all_have_run =
-        IsSparse(*start.map) && AllServersHaveRun(start.map->feature_level);
-    if (met || all_have_run || in_file == nullptr || known->id != in_file->id ||
-        HasUnlistedServers(*start.map, own)) {
-      start.kind = FirstStart::Kind::kJoin;
-      return start;
+    for (const NewIdRule& rule : kNewIdRules) {
+      if (rule.applies({own, *start.map, *known, asked, may_lack, reserved,
+                        full_mesh_servers})) {
+        return FirstStart{FirstStart::Kind::kJoin, start.map, rule.reason};
+      }
     }
   }
   if (in_file == nullptr) {
@@ -245,7 +271,7 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
   }
   std::vector<std::string> silent;
   absl::string_view error;
-  std::vector<std::string> differences;
+  std::vector<std::string> reasons;
   const kv::ClusterMap* smallest = &own;
   for (const Asked& other : asked) {
     const std::string name = other.server.ToString();
@@ -257,7 +283,7 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
     } else if (other.reply->is_new && start.map == nullptr) {
       const kv::ClusterMap& map = *other.reply->map;
       std::string difference = DescribeDifference(own, map, name);
-      if (!difference.empty()) differences.push_back(std::move(difference));
+      if (!difference.empty()) reasons.push_back(std::move(difference));
       if (map.cluster_id < smallest->cluster_id) smallest = &map;
     }
   }
@@ -265,27 +291,18 @@ absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
       silent.empty() || may_lack == MayLack::kAnybody ||
       KV739_PLANTED(M9_begun_without_those_that_have_the_data) ||
       (start.map != nullptr && GoesOnWithout(*start.map, in_file->id, asked));
-  if (!heard_enough || !differences.empty()) {
-    if (heard_enough) silent.clear();
-    return Wait(std::move(silent), error, std::move(differences));
+  if (!heard_enough) {
+    reasons.insert(reasons.begin(), WhyWaitFor(silent, error));
+  } else if (start.map != nullptr && IsSpare(*start.map, listen) &&
+             !silent.empty()) {
+    reasons.push_back(
+        absl::StrCat("waiting briefly for ", Names(silent),
+                     " to check whether this server has lost its data"));
   }
+  start.reason = absl::StrJoin(reasons, "; ");
+  if (!start.reason.empty()) return start;
   if (start.map == nullptr) {
     start.map = std::make_shared<const kv::ClusterMap>(*smallest);
-  } else if (IsSpare(*start.map, listen)) {
-    // It has no data that could matter. But who has met it would refuse it for
-    // ever under the id of its line, and may be among those that are silent.
-    std::vector<std::string> unknown = Silent(asked);
-    if (!unknown.empty() && may_lack != MayLack::kNobody) {
-      start.kind = FirstStart::Kind::kJoin;
-      return start;
-    }
-    if (!unknown.empty()) {
-      FirstStart wait;
-      wait.reason =
-          absl::StrCat("waiting briefly for ", Names(std::move(unknown)),
-                       " to check whether this server has lost its data");
-      return wait;
-    }
   }
   start.kind = FirstStart::Kind::kBegin;
   return start;

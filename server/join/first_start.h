@@ -9,13 +9,9 @@
 // doubt it waits, and says for whom. Servers that joined later and that the
 // file does not name cannot be waited for. Spares of the file are waited for a
 // moment only: one has data just when it took a member's place, and whoever has
-// met the old members refuses those that begin instead of them. A spare itself
-// waits a moment for all where the cluster runs, and then joins as a new
-// server: one that is silent may have met it, and would refuse it for ever.
+// met the old members refuses those that begin instead of them.
 //
-// In a large cluster only its neighbors have met a server, and they may be lost
-// too. So it joins if the map shows that all servers have run. Until then, all
-// servers either connect to it or have learned of it from the voucher.
+// kNewIdRules in first_start.cc lists when the server joins under a new id.
 //
 // Servers whose files have the same lines in another order would draw different
 // ids for the cluster: all take the smallest of those that they would draw.
@@ -27,6 +23,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
@@ -68,17 +65,21 @@ struct FirstStart {
   };
   Kind kind = Kind::kWait;
   std::shared_ptr<const kv::ClusterMap> map;
-  std::string reason;  // for kWait, a sentence without its end
+  std::string reason;  // for kWait and kJoin; a sentence without its end
 };
 
 // `own` is what the cluster file of the server at `listen` says; `asked` are
 // all others of that file. INVALID_ARGUMENT says why it is no server of
 // the cluster. `reserved` is its incarnation (vouching.h), or 0.
-absl::StatusOr<FirstStart> DecideFirstStart(const kv::ClusterMap& own,
-                                            const kv::Address& listen,
-                                            absl::Span<const Asked> asked,
-                                            MayLack may_lack,
-                                            uint64_t reserved = 0);
+absl::StatusOr<FirstStart> DecideFirstStart(
+    const kv::ClusterMap& own, const kv::Address& listen,
+    absl::Span<const Asked> asked, MayLack may_lack, uint64_t reserved = 0,
+    size_t full_mesh_servers = kv::kMostServersOfFullMesh);
+
+// The reason for waiting for servers that do not respond. `error` is that of
+// one of them, which may be running with other certificates.
+std::string WhyWaitFor(std::vector<std::string> silent,
+                       absl::string_view error);
 
 // Whether the map has the server and no group that concerns it.
 bool IsSpare(const kv::ClusterMap& map, const kv::Address& server);

@@ -1,11 +1,7 @@
 #include "server/join/inquiries.h"
 
 #include <algorithm>
-#include <atomic>
-#include <cstdint>
-#include <thread>
-
-#include "server/base/clock.h"
+#include <utility>
 
 namespace kv739::server {
 namespace {
@@ -14,33 +10,29 @@ namespace {
 constexpr size_t kUsualConcurrency = 4;
 // For servers that probably do not respond, which costs only time.
 constexpr size_t kMaxConcurrency = 32;
-// Pods begin with it: they often have little CPU, and a TLS handshake that
-// times out is wasted.
-constexpr absl::Duration kMaxInquireTimeout = absl::Seconds(5);
-constexpr absl::Duration kReplyLifetimePerServer = absl::Milliseconds(500);
+constexpr int kRenewalsPerSecond = 2;
 
 }  // namespace
 
-Inquiries::Inquiries(const MembershipConfig& config,
-                     const ServerQuestions& questions)
-    : config_(config), questions_(questions) {
-  for (const kv::ServerLine& line : config.cluster.servers) {
-    if (line.address == config.listen) {
+Inquiries::Inquiries(const std::vector<kv::Address>& servers,
+                     const kv::Address& own, absl::Duration timeout)
+    : own_(own) {
+  for (const kv::Address& server : servers) {
+    if (server == own) {
       first_ = asked_.size();
     } else {
-      asked_.push_back({line.address, absl::UnavailableError("not asked")});
+      asked_.push_back({server, absl::UnavailableError("not asked")});
     }
   }
-  attempts_.resize(
-      asked_.size(),
-      {.timeout = config.discovery ? kMaxInquireTimeout : kInquireTimeout});
+  attempts_.resize(asked_.size(), {.timeout = timeout});
+  BeginRound(absl::InfinitePast());
 }
 
-void Inquiries::AskSome() {
+void Inquiries::BeginRound(absl::Time now) {
   const size_t count = asked_.size();
   const absl::Time expired =
-      MonotonicTime() -
-      (count - std::min(count, kUsualConcurrency)) * kReplyLifetimePerServer;
+      now - absl::Seconds(count - std::min(count, kUsualConcurrency)) /
+                kRenewalsPerSecond;
   due_.clear();
   for (size_t n = 0; n < count; ++n) {
     const size_t i = (first_ + n) % count;
@@ -48,38 +40,39 @@ void Inquiries::AskSome() {
   }
   std::ranges::stable_sort(due_, {},
                            [this](size_t i) { return attempts_[i].at; });
-  Ask(kUsualConcurrency, kFailuresPerRound);
+  asks_skipped_ = false;
+  failures_ = 0;
 }
 
 bool Inquiries::AskSkipped() {
-  if (due_.empty()) return false;
-  Ask(kMaxConcurrency, SIZE_MAX);
-  return true;
+  asks_skipped_ = true;
+  return !due_.empty();
 }
 
-void Inquiries::Ask(size_t concurrency, size_t max_failures) {
-  std::atomic<size_t> next = 0;
-  std::atomic<size_t> failures = 0;
-  const auto work = [&] {
-    while (failures < max_failures && !IsCancelled(config_)) {
-      const size_t n = next++;
-      if (n >= due_.size()) return;
-      Asked& other = asked_[due_[n]];
-      Attempt& attempt = attempts_[due_[n]];
-      other.reply =
-          questions_.inquire(other.server, config_.listen, attempt.timeout);
-      attempt.at = MonotonicTime();
-      if (!other.reply.ok()) ++failures;
-      if (absl::IsDeadlineExceeded(other.reply.status())) {
-        attempt.timeout = std::min(2 * attempt.timeout, kMaxInquireTimeout);
-      }
-    }
-  };
-  std::vector<std::thread> threads(std::min(due_.size(), concurrency));
-  for (std::thread& thread : threads) thread = std::thread(work);
-  for (std::thread& thread : threads) thread.join();
-  const auto done = static_cast<ptrdiff_t>(std::min(next.load(), due_.size()));
-  due_.erase(due_.begin(), due_.begin() + done);
+bool Inquiries::MaySend() const {
+  if (due_.empty()) return false;
+  if (asks_skipped_) return in_flight_ < kMaxConcurrency;
+  return in_flight_ < kUsualConcurrency && failures_ < kFailuresPerRound;
+}
+
+std::vector<Inquiry> Inquiries::Take() {
+  std::vector<Inquiry> inquiries;
+  for (; MaySend(); due_.pop_front(), ++in_flight_) {
+    const size_t i = due_.front();
+    inquiries.push_back({i, asked_[i].server, own_, attempts_[i].timeout});
+  }
+  return inquiries;
+}
+
+void Inquiries::Record(absl::Time now, InquiryResult result) {
+  --in_flight_;
+  if (!result.reply.ok()) ++failures_;
+  Attempt& attempt = attempts_[result.number];
+  attempt.at = now;
+  if (absl::IsDeadlineExceeded(result.reply.status())) {
+    attempt.timeout = std::min(2 * attempt.timeout, kLongInquireTimeout);
+  }
+  asked_[result.number].reply = std::move(result.reply);
 }
 
 }  // namespace kv739::server

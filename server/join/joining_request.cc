@@ -1,56 +1,17 @@
-// How a new node becomes one of the cluster's.
+#include "server/join/joining_request.h"
+
 #include <algorithm>
 #include <memory>
-#include <optional>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/directory/directory.h"
-#include "server/base/clock.h"
 #include "server/base/identity_file.h"
-#include "server/join/joining.h"
-#include "server/join/joining_pause.h"
-#include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/os/exit_code.h"
 
 namespace kv739::server {
 namespace {
-
-// Whom to ask: where the last answer points, else one after the other.
-class Candidates {
- public:
-  Candidates(const MembershipConfig& config, const kv::Address& own,
-             const kv::ClusterMap& map) {
-    for (const kv::NodeInfo& node : map.nodes) {
-      if (node.state != kv::NodeState::kLeft) Add(own, node.address);
-    }
-    for (const kv::ServerLine& line : config.cluster.servers) {
-      if (!(line.address == config.listen)) Add(own, line.address);
-    }
-  }
-  void Hint(const std::string& leader) {
-    const auto address = kv::Address::Parse(leader);
-    if (address.ok()) hint_ = *address;
-  }
-  kv::Address Next() {
-    if (hint_) return *std::exchange(hint_, std::nullopt);
-    return addresses_[next_++ % addresses_.size()];
-  }
-  bool empty() const { return addresses_.empty(); }
-
- private:
-  void Add(const kv::Address& own, const kv::Address& address) {
-    if (address == own || absl::c_linear_search(addresses_, address)) return;
-    addresses_.push_back(address);
-  }
-
-  std::vector<kv::Address> addresses_;
-  std::optional<kv::Address> hint_;
-  size_t next_ = 0;
-};
 
 // Without these nobody is taken in.
 std::string NeededMembers(const kv::ClusterMap& map) {
@@ -82,81 +43,108 @@ std::string WhyNotJoined(const kv::Address& asked, const absl::Status& status) {
   return std::string(status.message());  // it begins with the address
 }
 
+StartStep Failure(absl::Status status) {
+  StartStep step;
+  step.decision = std::move(status);
+  return step;
+}
+
 }  // namespace
 
-absl::Status Join(const MembershipConfig& config,
-                  const ServerQuestions& questions,
-                  const DataDirectory* directory, Membership* membership) {
-  Candidates candidates(config, membership->self.address, *membership->map);
-  if (candidates.empty()) {
-    return WithExit(absl::InvalidArgumentError(
-                        "cannot join: no other server is configured"),
-                    kExitUsage);
+JoinRequests::JoinRequests(StartOptions options, StartDecision decision,
+                           raft::Random* random)
+    : options_(std::move(options)),
+      decision_(std::move(decision)),
+      pacer_(random) {
+  for (const kv::NodeInfo& node : decision_.map->nodes) {
+    if (node.state != kv::NodeState::kLeft) candidates_.push_back(node.address);
   }
-  // Nobody else serves this address on this host: the directory would give the
-  // places of that one to this.
-  // With discovery, a map would present this server as a founder.
-  auto presence =
-      questions.appear(config.discovery ? kv::ClusterMap()
-                                        : kv::InitialClusterMap(config.cluster),
-                       /*incarnation=*/0);
-  if (!presence.ok()) return presence.status();
-  const JoinQuestion question{membership->map->cluster_id, membership->self};
-  const std::string needed = NeededMembers(*membership->map);
-  const absl::Time began = MonotonicTime();
-  // Who was told to join now says when it cannot. One whose disk was replaced
-  // may wait for an operator to put others back.
-  const absl::Time end =
-      config.join ? began + config.deadline : absl::InfiniteFuture();
-  absl::Time tell_at = began + kJoinProgress;
-  LogInfo(EventType::kMembership, "joining cluster ",
-          FormatId(question.cluster_id), " as node ",
-          FormatId(question.node.id.value()));
-  absl::Duration pause = kJoinPause;
-  for (;;) {
-    const kv::Address to = candidates.Next();
-    auto answer = questions.join(to, question, kJoinAttemptTimeout);
-    if (answer.ok() && answer->map &&
-        answer->map->cluster_id == question.cluster_id &&
-        answer->map->FindNode(question.node.id) != nullptr) {
-      auto map = std::make_shared<kv::ClusterMap>(*std::move(answer->map));
-      absl::Status status = WriteMapFile(directory->map_path(), *map);
-      if (!status.ok()) return WithExit(status, kExitDirectory);
-      LogInfo(EventType::kMembership, "joined the cluster, map epoch ",
-              map->epoch);
-      membership->map = std::move(map);
-      membership->joining = false;
-      return absl::OkStatus();
+  for (const kv::ServerLine& line : options_.cluster.servers) {
+    if (line.address != options_.listen &&
+        std::ranges::count(candidates_, line.address) == 0) {
+      candidates_.push_back(line.address);
     }
-    if (IsTooNew(answer.status())) return answer.status();
-    if (IsRefusal(answer.status())) {
-      return WithExit(absl::FailedPreconditionError(
-                          absl::StrCat(to.ToString(), " rejected this server: ",
-                                       answer.status().message())),
-                      kExitFailure);
-    }
-    if (answer.ok()) candidates.Hint(answer->leader);
-    const std::string why = WhyNotJoined(to, answer.status());
-    const absl::Time now = MonotonicTime();
-    if (now >= end) {
-      return WithExit(absl::UnavailableError(absl::StrCat(
-                          "could not join the cluster within ",
-                          absl::FormatDuration(config.deadline), " (", why,
-                          "; ", needed, "). Restart the server to retry")),
-                      kExitFailure);
-    }
-    (*presence)->Explain(needed);
-    if (now >= tell_at) {
-      LogInfo(EventType::kMembership, "still joining; ", why, "; ", needed);
-      tell_at = now + (now - began < kNextWord ? kJoinProgress : kNextWord);
-    }
-    // A hint is worth following at once.
-    const bool hinted = answer.ok() && !answer->leader.empty();
-    if (!PauseStart(config, needed, hinted ? kJoinPause : pause)) {
-      return StartCancelled();
-    }
-    pause = NextPause(pause);
   }
+  std::erase(candidates_, decision_.self.address);
+}
+
+StartStep JoinRequests::Next(absl::Time now, StartEvent event) {
+  auto* reply = std::get_if<absl::StatusOr<JoinReply>>(&event);
+  return reply == nullptr ? Begin(now) : OnReply(now, std::move(*reply));
+}
+
+StartStep JoinRequests::Begin(absl::Time now) {
+  if (candidates_.empty()) {
+    return Failure(WithExit(absl::InvalidArgumentError(
+                                "cannot join: no other server is configured"),
+                            kExitUsage));
+  }
+  // A server whose disk was replaced has no deadline: it may have to wait until
+  // an operator has restored other servers.
+  if (options_.join) deadline_ = now + options_.deadline;
+  pacer_.NoteProgress(now);
+  StartStep step;
+  // Holding the port shows that no other server of this host has the address,
+  // whose replicas this one would get. With discovery, a map would present this
+  // server as a founder.
+  step.announce = {options_.discovery
+                       ? kv::ClusterMap()
+                       : kv::InitialClusterMap(options_.cluster)};
+  step.log.push_back(
+      {LogLevel::kInfo, EventType::kMembership,
+       absl::StrCat("joining cluster ", FormatId(decision_.map->cluster_id),
+                    " as node ", FormatId(decision_.self.id.value()))});
+  Ask("", &step);
+  return step;
+}
+
+StartStep JoinRequests::OnReply(absl::Time now,
+                                absl::StatusOr<JoinReply> reply) {
+  StartStep step;
+  std::optional<kv::ClusterMap> map =
+      reply.ok() ? std::move(reply->map) : std::nullopt;
+  if (map && map->cluster_id == decision_.map->cluster_id &&
+      map->FindNode(decision_.self.id) != nullptr) {
+    step.map = std::make_shared<const kv::ClusterMap>(*std::move(map));
+    step.log.push_back(
+        {LogLevel::kInfo, EventType::kMembership,
+         absl::StrCat("joined the cluster, map epoch ", step.map->epoch)});
+    decision_.map = step.map;
+    step.decision = decision_;
+    return step;
+  }
+  if (IsTooNew(reply.status())) return Failure(reply.status());
+  if (IsRefusal(reply.status())) {
+    return Failure(absl::FailedPreconditionError(
+        absl::StrCat(asked_.ToString(),
+                     " rejected this server: ", reply.status().message())));
+  }
+  step.reason = NeededMembers(*decision_.map);
+  const std::string why =
+      absl::StrCat(WhyNotJoined(asked_, reply.status()), "; ", step.reason);
+  if (now >= deadline_) {
+    return Failure(absl::UnavailableError(
+        absl::StrCat("could not join the cluster within ",
+                     absl::FormatDuration(options_.deadline), " (", why,
+                     "). Restart the server to retry")));
+  }
+  if (pacer_.MayLog(now, why)) {
+    step.log.push_back(
+        {LogLevel::kInfo, EventType::kMembership, "still joining; " + why});
+  }
+  const std::string hint = reply.ok() ? reply->leader : "";
+  step.pause =
+      hint.empty() ? pacer_.NextPause() : pacer_.Jitter(Pacer::kFirstPause);
+  Ask(hint, &step);
+  return step;
+}
+
+void JoinRequests::Ask(const std::string& hint, StartStep* step) {
+  const absl::StatusOr<kv::Address> leader = kv::Address::Parse(hint);
+  asked_ = leader.ok() ? *leader : candidates_[next_++ % candidates_.size()];
+  // Unlike an inquiry, the request waits for a commit in group 0.
+  step->join = {
+      asked_, {decision_.map->cluster_id, decision_.self}, 3 * kInquireTimeout};
 }
 
 }  // namespace kv739::server

@@ -18,8 +18,6 @@
 namespace kv739::server {
 namespace {
 
-constexpr absl::Duration kOtherLifePause = absl::Minutes(1);
-
 // Most servers reply with the same map, so they share one decoded copy.
 // Threads: any.
 class MapDecoder {
@@ -151,8 +149,8 @@ std::function<absl::StatusOr<kv::ClusterMap>(const kv::Address& to,
                                              absl::Duration timeout)>
 InquireForMaps(const Identity& own, const MapHolder* maps,
                const std::string& data_dir, const Credentials& credentials) {
-  const auto told = std::make_shared<absl::Time>(absl::InfinitePast());
-  return [own, maps, data_dir, told, security = credentials.to_servers](
+  const auto limit = std::make_shared<LogLimit>(/*interval_s=*/60);
+  return [own, maps, data_dir, limit, security = credentials.to_servers](
              const kv::Address& to,
              absl::Duration timeout) -> absl::StatusOr<kv::ClusterMap> {
     const auto address = kv::Address::Parse(own.address);
@@ -164,8 +162,8 @@ InquireForMaps(const Identity& own, const MapHolder* maps,
     if (answer->is_new) {
       return absl::UnavailableError("that server is also new");
     }
-    if (answer->met_as_another && MonotonicTime() - *told >= kOtherLifePause) {
-      *told = MonotonicTime();
+    if (uint64_t left_out = 0;
+        answer->met_as_another && limit->Admit(&left_out)) {
       LogWarn(
           EventType::kStorage, LogField("peer", to.ToString()), to.ToString(),
           " knows this server with a different data directory, so ", data_dir,

@@ -1,7 +1,6 @@
 #include "server/join/single_server.h"
 
 #include <memory>
-#include <random>
 #include <string>
 
 #include "absl/algorithm/container.h"
@@ -9,9 +8,9 @@
 #include "absl/time/clock.h"
 #include "kv/cluster/single_server.h"
 #include "server/base/clock.h"
+#include "server/base/device_random.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
-#include "server/membership/map_file.h"
 #include "server/os/exit_code.h"
 
 namespace kv739::server {
@@ -21,9 +20,8 @@ namespace {
 // other servers may still run.
 absl::Status MakeSingleIdentity(const kv::Address& address,
                                 DataDirectory* directory) {
-  std::random_device device;
   uint64_t id = 0;
-  while (id == 0) id = uint64_t{device()} << 32 | uint64_t{device()};
+  while (id == 0) id = DeviceRandom().Next();
   return directory->MakeIdentity(id, raft::NodeId(id), address.ToString());
 }
 
@@ -64,20 +62,6 @@ absl::Status AddressIsFixed(const kv::Address& address,
           "servers; start this server with --listen ",
           address.ToString())),
       kExitDirectory);
-}
-
-// Null when there is none that can be used.
-absl::StatusOr<MapHolder::Map> ReadOwnMap(const DataDirectory& directory) {
-  auto saved = ReadMapFile(directory.map_path());
-  if (IsTooNew(saved.status())) return saved.status();
-  if (!saved.ok()) {
-    LogWarn(EventType::kStorage, saved.status().message(),
-            "; continuing without it");
-    return nullptr;
-  }
-  const bool own = *saved != nullptr &&
-                   (*saved)->cluster_id == directory.identity().cluster_id;
-  return own ? *saved : nullptr;
 }
 
 // Sets `self` from `map`.

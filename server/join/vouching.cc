@@ -1,139 +1,149 @@
 #include "server/join/vouching.h"
 
 #include <algorithm>
-#include <string>
+#include <iterator>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "raft/planted.h"
-#include "server/base/clock.h"
-#include "server/join/inquiries.h"
-#include "server/join/joining_pause.h"
-#include "server/log/logging.h"
 
 namespace kv739::server {
 namespace {
 
-// Long, because a server that gives up causes much more work.
-constexpr absl::Duration kVoucherTimeout = absl::Seconds(15);
-// So the voucher gets about 40 inquiries per second.
+// With this pause, the voucher gets about 40 inquiries per second.
 constexpr absl::Duration kPausePerServer = absl::Milliseconds(30);
-// After this many failed inquiries, each server finds out for itself which ones
-// are missing.
-constexpr int kMostFailures = 20;
-// Added to the pause while the voucher is slow: it needs CPU for its own
-// inquiries.
-constexpr absl::Duration kLongestBackoff = absl::Seconds(30);
-constexpr int kPausesBeforeExplaining = 20;
-constexpr int kFailuresBeforeWarning = 5;
-constexpr int kPausesPerProbe = 5;
-
-bool UsesVoucher(const MembershipConfig& config) {
-  return config.cluster.servers.size() > kv::kMostServersOfFullMesh &&
-         !config.discovery && !config.new_cluster;
-}
-
-// Files may list the servers in different orders.
-const kv::Address& VoucherOf(const MembershipConfig& config) {
-  return std::ranges::min_element(
-             config.cluster.servers, {},
-             [](const kv::ServerLine& line) { return line.address.ToString(); })
-      ->address;
-}
-
-bool AreAllNew(absl::Span<const Asked> asked) {
-  return absl::c_all_of(asked, [](const Asked& other) {
-    return other.reply.ok() && other.reply->is_new;
-  });
-}
+// A slow voucher needs CPU for its own inquiries, so the pause grows by up to
+// this factor.
+constexpr int kMaxSlowdown = 10;
+// After this many rounds, a wait is logged, and a silent spare is given up.
+constexpr int kUsualRounds = 20;
+constexpr int kRoundsPerOtherServer = 5;
 
 }  // namespace
 
-bool AwaitsVoucher(const MembershipConfig& config) {
-  return UsesVoucher(config) && VoucherOf(config) != config.listen;
+kv::Address VoucherOf(const kv::ClusterMap& own) {
+  return std::ranges::min_element(
+             own.nodes, {},
+             [](const kv::NodeInfo& node) { return node.address.ToString(); })
+      ->address;
 }
 
-std::optional<InquiryReply> AwaitVoucher(const MembershipConfig& config,
-                                         const ServerQuestions& questions,
-                                         const kv::ClusterMap& own,
-                                         uint64_t reserved,
-                                         Presence* presence) {
-  const kv::Address& voucher = VoucherOf(config);
-  const std::vector<kv::ServerLine>& lines = config.cluster.servers;
-  const std::string reason =
-      absl::StrCat("waiting for ", voucher.ToString(),
-                   " to check that all servers are new; its log names those "
-                   "that are missing");
-  presence->Explain(reason);
-  size_t next = absl::c_find_if(lines,
-                                [&](const kv::ServerLine& line) {
-                                  return line.address == config.listen;
-                                }) -
-                lines.begin();
-  const auto ask = [&](const kv::Address& server) {
-    return Asked{server,
-                 questions.inquire(server, config.listen, kVoucherTimeout)};
-  };
-  bool cluster_runs = false;
-  for (int pauses = 0, failures = 0; failures < kMostFailures; ++pauses) {
-    const absl::Time asked_at = MonotonicTime();
-    const Asked asked = ask(voucher);
-    const absl::StatusOr<InquiryReply>& reply = asked.reply;
-    absl::Duration pause = lines.size() * kPausePerServer;
-    if (reply.ok())
-      pause += std::min(pauses * (MonotonicTime() - asked_at), kLongestBackoff);
-    if (IsRunning(asked)) {
-      if (!reply->vouched.contains(own.FindNode(config.listen)->id))
-        return std::nullopt;
-      // Its directory may have been replaced, or the map may have dropped it.
-      const auto start = DecideFirstStart(own, config.listen, {asked},
-                                          MayLack::kAnybody, reserved);
-      const bool begins = start.ok() && start->kind == FirstStart::Kind::kBegin;
-      return begins ? std::optional(*reply) : std::nullopt;
-    }
-    if (cluster_runs ||
-        (reply.ok() && !DescribeDifference(own, *reply->map, "").empty())) {
-      return std::nullopt;
-    }
-    if (!reply.ok() && failures++ == kFailuresBeforeWarning) {
-      LogWarn(EventType::kServer, "not started yet: waiting for ",
-              voucher.ToString(), ", which is not responding");
-    } else if (pauses == kPausesBeforeExplaining) {
-      LogWarn(EventType::kServer, "not started yet: ", reason);
-    }
-    // A server with a new disk must not wait for a voucher that is down or
-    // stuck.
-    cluster_runs = (pauses % kPausesPerProbe == 0 || !reply.ok()) &&
-                   IsRunning(ask(lines[++next % lines.size()].address));
-    if (!cluster_runs && !PauseStart(config, reason, pause)) break;
-  }
-  return std::nullopt;
+bool MayVouch(absl::Span<const Asked> asked) {
+  return absl::c_all_of(asked, [](const Asked& other) {
+    return !other.reply.ok() ||
+           (other.reply->is_new && other.reply->incarnation != 0);
+  });
 }
 
-PeerIncarnations Vouch(const MembershipConfig& config,
-                       const ServerQuestions& questions,
-                       const kv::ClusterMap& own, uint64_t reserved,
-                       absl::Span<const Asked> asked) {
-  if (!UsesVoucher(config) || AwaitsVoucher(config) || !AreAllNew(asked))
-    return {};
-  Inquiries again(config, questions);
-  constexpr int kMostRounds = 6;
-  for (int round = 0; round < kMostRounds && !AreAllNew(again.asked());
-       ++round) {
-    again.AskSome();
-    again.AskSkipped();
+PeerIncarnations ConfirmedIncarnations(const kv::ClusterMap& own,
+                                       absl::Span<const Asked> first,
+                                       absl::Span<const Asked> second) {
+  PeerIncarnations confirmed;
+  for (size_t i = 0; i < first.size(); ++i) {
+    // They differ if the directory was replaced between the rounds.
+    if (first[i].reply.ok() && second[i].reply.ok() &&
+        first[i].reply->incarnation == second[i].reply->incarnation) {
+      confirmed[own.FindNode(first[i].server)->id] =
+          first[i].reply->incarnation;
+    }
   }
-  if (!AreAllNew(again.asked()) && !KV739_PLANTED(M9_vouched_after_one_round))
-    return {};
-  PeerIncarnations vouched = {{own.FindNode(config.listen)->id, reserved}};
-  for (size_t i = 0; i < asked.size(); ++i) {
-    const uint64_t first = asked[i].reply->incarnation;
-    const auto& second = again.asked()[i].reply;
-    // They differ if its directory was replaced between the rounds.
-    if (first != 0 && second.ok() && second->incarnation == first)
-      vouched[own.FindNode(asked[i].server)->id] = first;
+  return confirmed;
+}
+
+VoucherWait::VoucherWait(std::shared_ptr<const kv::ClusterMap> own,
+                         const kv::Address& listen, uint64_t reserved,
+                         size_t full_mesh_servers, raft::Random* random)
+    : own_(std::move(own)),
+      self_(own_->FindNode(listen)),
+      reserved_(reserved),
+      full_mesh_servers_(full_mesh_servers),
+      random_(random),
+      voucher_(VoucherOf(*own_)) {}
+
+VoucherWait::Verdict VoucherWait::Decide(absl::Span<const Asked> asked,
+                                         absl::Duration took) {
+  const Asking asking = std::exchange(asking_, Asking::kVoucher);
+  if (asking == Asking::kNeighbors) return BeginIfVouched(asked);
+  if (asked.empty()) return retry_;  // the other server was this one
+  const Asked& other = asked.front();
+  if (IsRunning(other)) {
+    if (other.server == voucher_) return BeginIfVouched(asked);
+    return Vouches(other) ? AskNeighbors(other.server) : Verdict();
   }
-  return vouched;
+  if (other.reply.ok() &&
+      !DescribeDifference(*own_, *other.reply->map, "").empty()) {
+    return {};
+  }
+  return asking == Asking::kVoucher ? AfterVoucher(other, took) : retry_;
+}
+
+// The voucher is new or silent. Asking all servers would not end the wait for a
+// silent one, unless it is a spare or the cluster is already running.
+VoucherWait::Verdict VoucherWait::AfterVoucher(const Asked& voucher,
+                                               absl::Duration took) {
+  const bool silent = !voucher.reply.ok();
+  if (silent && ++failures_ >= kUsualRounds && IsSpare(*own_, voucher_)) {
+    return {};
+  }
+  const int round = rounds_++;
+  const absl::Duration pause = own_->nodes.size() * kPausePerServer;
+  retry_ = {.kind = Verdict::Kind::kAsk, .servers = {voucher_}, .pause = pause};
+  if (silent) {
+    retry_.reason =
+        WhyWaitFor({voucher_.ToString()}, voucher.reply.status().message());
+  } else {
+    retry_.pause += std::min(round * took, kMaxSlowdown * pause);
+    retry_.reason = absl::StrCat("waiting for ", voucher_.ToString(),
+                                 " to check that all servers are new; its log "
+                                 "names those that are missing");
+    retry_.is_usual = round < kUsualRounds;
+    if (round % kRoundsPerOtherServer != 0) return retry_;
+  }
+  // A server with a new disk must not wait for a voucher that is down or stuck.
+  // It looks for a running cluster at the next line, and later at random ones.
+  asking_ = Asking::kOtherServer;
+  const size_t line =
+      round == 0 ? self_ - own_->nodes.data() + 1 : random_->Next();
+  return {.kind = Verdict::Kind::kAsk,
+          .servers = {own_->nodes[line % own_->nodes.size()].address}};
+}
+
+// The voucher has begun, but may be down now. A restored copy of a waiting
+// server's directory has the vouched incarnation too, so the servers that may
+// have met the original are asked in the voucher's place.
+VoucherWait::Verdict VoucherWait::AskNeighbors(const kv::Address& running) {
+  asking_ = Asking::kNeighbors;
+  Verdict ask = {.kind = Verdict::Kind::kAsk, .servers = {running}};
+  for (const kv::GroupInfo& group : own_->groups) {
+    if (group.id != kv::kDirectoryGroup && !group.Concerns(self_->id)) continue;
+    for (const raft::NodeId member : group.members) {
+      const kv::Address& address = own_->FindNode(member)->address;
+      if (!absl::c_linear_search(ask.servers, address)) {
+        ask.servers.push_back(address);
+      }
+    }
+  }
+  return ask;
+}
+
+bool VoucherWait::Vouches(const Asked& other) const {
+  return IsRunning(other) && other.reply->vouched.contains(self_->id);
+}
+
+VoucherWait::Verdict VoucherWait::BeginIfVouched(
+    absl::Span<const Asked> asked) const {
+  std::vector<Asked> running;
+  absl::c_copy_if(asked, std::back_inserter(running), IsRunning);
+  const auto vouching = absl::c_find_if(
+      running, [this](const Asked& other) { return Vouches(other); });
+  if (vouching == running.end()) return {};
+  // Its directory may have been replaced, or the map may have dropped it.
+  const auto start =
+      DecideFirstStart(*own_, self_->address, running, MayLack::kAnybody,
+                       reserved_, full_mesh_servers_);
+  if (!start.ok() || start->kind != FirstStart::Kind::kBegin) return {};
+  return {.kind = Verdict::Kind::kBegin,
+          .reply = {.map = start->map, .vouched = vouching->reply->vouched}};
 }
 
 }  // namespace kv739::server

@@ -20,9 +20,9 @@ set(workload_sources sim_buffered_store.cc sim_frames.cc sim_redis_keys.cc world
   world_tight_disks.cc)
 add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
   sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
-  sim_joining.cc sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
-  sim_server.cc sim_shadow.cc sim_slots.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
-  world.cc world_applications.cc
+  sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
+  sim_server.cc sim_shadow.cc sim_slots.cc sim_start.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
+  sim_server_start.cc world.cc world_applications.cc
   world_elections.cc world_endings.cc world_faults.cc world_growth.cc world_heavy_writer.cc
   world_losses.cc world_lost_servers.cc world_moves.cc world_profile.cc world_queue.cc
   world_put_back.cc world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc
@@ -47,11 +47,14 @@ if(NOT KV739_PRODUCTION)
   set_tests_properties(world_sim_probes PROPERTIES LABELS simulation TIMEOUT 300)
 endif()
 
-add_executable(kv739-large-cluster large/large_cluster.cc large/large_server.cc large/main.cc)
+add_library(kv739_large_cluster STATIC large/large_cluster.cc large/large_server.cc)
+kv739_warnings(kv739_large_cluster)
+kv739_unity(kv739_large_cluster)
+target_link_libraries(kv739_large_cluster PUBLIC kv739_world)
+add_executable(kv739-large-cluster large/main.cc)
 kv739_warnings(kv739-large-cluster)
-kv739_unity(kv739-large-cluster)
 add_dependencies(kv739_all_tests kv739-large-cluster)
-target_link_libraries(kv739-large-cluster PRIVATE kv739_planted_bug kv739_world
+target_link_libraries(kv739-large-cluster PRIVATE kv739_planted_bug kv739_large_cluster
   $<TARGET_NAME_IF_EXISTS:PkgConfig::JEMALLOC>)
 add_test(NAME large_cluster_60 COMMAND kv739-large-cluster 60)
 set_tests_properties(large_cluster_60 PROPERTIES LABELS simulation TIMEOUT 300)
@@ -59,9 +62,9 @@ add_test(NAME large_cluster_1024 COMMAND kv739-large-cluster 1024)
 set_tests_properties(large_cluster_1024 PROPERTIES LABELS long TIMEOUT 3600)
 
 # With crash_points_test: replica hosts that are stopped at each of their storage steps.
-kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc world_sim_test.cc
+kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc start_sim_test.cc world_sim_test.cc
   SUPPORT crash_points_test.cc ${PROJECT_SOURCE_DIR}/tests/support/crash_world.cc
-  LIBS kv739_sim kv739_world kv739_host_cluster LABELS simulation TIMEOUT 300)
+  LIBS kv739_sim kv739_world kv739_large_cluster kv739_host_cluster LABELS simulation TIMEOUT 300)
 kv739_tests(recovery_tests TESTS recovery_rules_test.cc recovery_sim_test.cc
   SUPPORT disaster.cc disaster_operator.cc disaster_workload.cc
   LIBS kv739_world kv739_recovery LABELS simulation TIMEOUT 300)

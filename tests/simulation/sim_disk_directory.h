@@ -31,6 +31,14 @@ class SimDirectory : public server::DataDirectory {
     return absl::OkStatus();
   }
   const server::Identity& identity() const override { return identity_; }
+  absl::StatusOr<uint64_t> ReserveIncarnation() override {
+    return identity_.incarnation;
+  }
+  absl::Status SaveVouched(const server::PeerIncarnations& vouched) override {
+    vouched_ = vouched;
+    return absl::OkStatus();
+  }
+  server::PeerIncarnations Vouched() const override { return vouched_; }
   absl::Status SaveAddress(const std::string& /*address*/) override {
     return absl::UnimplementedError("simulated servers keep their addresses");
   }
@@ -100,6 +108,7 @@ class SimDirectory : public server::DataDirectory {
   std::string recovery_barrier_;
   server::LostLogs lost_logs_;
   std::map<raft::NodeId, uint64_t> peers_;
+  server::PeerIncarnations vouched_;
   std::shared_ptr<const kv::ClusterMap> map_;
 };
 

@@ -7,7 +7,6 @@
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_damage.h"
 #include "tests/simulation/sim_frames.h"
-#include "tests/simulation/sim_joining.h"
 #include "tests/simulation/sim_process.h"
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world.h"
@@ -241,7 +240,7 @@ void SimServer::Start(bool join) {
     FailWrite();
   }
   After(world_->random().Between(20, 300) * kMillisecond,
-        [this] { Joining::Begin(this); });
+        [this] { BeginStart(); });
 }
 
 void SimServer::StartAfter(uint64_t down) {
@@ -269,7 +268,7 @@ void SimServer::EndProcess() {
   const bool ran = process_ != nullptr;
   process_.reset();
   if (ran) disk_->space.Reopen();
-  waiting_ = nullptr;
+  start_ = nullptr;
   // After it: what the host still asks for while it goes never happens.
   ++life_;
   paused_ = doomed_ = false;

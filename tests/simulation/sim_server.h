@@ -30,6 +30,7 @@
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_shadow.h"
 #include "tests/simulation/sim_space.h"
+#include "tests/simulation/sim_start.h"
 #include "tests/simulation/sim_store.h"
 #include "tests/simulation/world_health.h"
 #include "tests/simulation/world_queue.h"
@@ -175,7 +176,6 @@ class SimServer {
   void Answer(const AnswerTo& to, kv::Result answer);
 
  private:
-  friend class Joining;
   class Transport;
   class Timer;
   class Jobs;
@@ -222,6 +222,16 @@ class SimServer {
   void Doom(bool power_loss);
   void EndProcess();
 
+  // Finds out who this server is; in sim_server_start.cc.
+  void BeginStart();
+  server::StartOptions OperatorsOptions() const;
+  void OnStartEnded(const absl::StatusOr<server::StartDecision>& decision,
+                    bool removed);
+  void AnswerInquiry(const kv::Address& from,
+                     const SimStart::Reply<server::InquiryReply>& reply);
+  void AnswerJoin(const server::JoinQuestion& question,
+                  const SimStart::Reply<server::JoinReply>& reply);
+  size_t FullMeshServers() const;
   // The rest of a start, once it is known who this is.
   void Serve(std::shared_ptr<const kv::ClusterMap> map,
              const kv::ClusterMap& first);
@@ -257,8 +267,7 @@ class SimServer {
   State state_ = State::kDown;
   uint64_t life_ = 0;
   bool join_ = false;
-  // Waits to begin as one of the first, and says this to those that ask.
-  std::shared_ptr<const kv::ClusterMap> waiting_;
+  std::shared_ptr<SimStart> start_;  // until it knows who it is
   bool gone_ = false;
   uint64_t pauses_ = 0;
   bool paused_ = false;

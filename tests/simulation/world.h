@@ -8,8 +8,6 @@
 //   disk       wal::FakeFileSystem below the log; SimStore below the state
 //              machine; SimDirectory for the small files
 //   processes  SimServer: start, crash, pause, stop; as server/node.cc wires it
-//   joining    sim_joining.cc: server/join/joining.h blocks and sleeps, so who
-//              starts follows its rules here; who is asked runs its functions
 //   people     Operators: they crash, cut, wipe, and change the members
 //
 // A world has a time of faults, then a calm in which everything must recover,

@@ -109,12 +109,15 @@ void Losses::StartMostOnNewDisks() {
     }
     if (server->has_identity()) with_data.push_back(server.get());
   }
-  // Too few to elect anybody, and of the cluster file: nobody can know of
-  // others.
+  // Too few to elect anybody, and members by the cluster file: a start does not
+  // know of other servers, and waits only briefly for spares.
   std::set<SimServer*> keepers;
   for (size_t i = random.Between(1, (smallest - 1) / 2); i > 0; --i) {
     SimServer* const keeper = with_data[random.Below(with_data.size())];
-    if (!keeper->later()) keepers.insert(keeper);
+    if (!keeper->later() &&
+        !server::IsSpare(world_->first_map(), keeper->address())) {
+      keepers.insert(keeper);
+    }
   }
   if (keepers.empty()) return;
   // Nor can anybody know of a server that none of these has met.

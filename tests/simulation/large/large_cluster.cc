@@ -8,14 +8,11 @@
 #include "kv/base/invariant.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/map_epoch.h"
-#include "server/join/first_start.h"
 #include "tests/simulation/large/large_server.h"
 
 namespace kv739::world {
 namespace {
 
-constexpr uint64_t kInquiryBytes = 200;
-constexpr uint64_t kPausePerServer = 30 * kMillisecond;
 constexpr size_t kKeptMaps = 64;
 
 std::string ZoneName(int zone) { return absl::StrCat("zone-", zone); }
@@ -41,84 +38,67 @@ class Callback final : public server::ReplySink {
 }  // namespace
 
 LargeCluster::LargeCluster(int servers) {
-  kv::ClusterFile file;
-  for (int n = 0; n < servers; ++n) file.servers.push_back(LineOf(n));
+  for (int n = 0; n < servers; ++n) file_.servers.push_back(LineOf(n));
   newest_ = first_ =
-      std::make_shared<const kv::ClusterMap>(kv::InitialClusterMap(file));
-  for (const kv::ServerLine& line : file.servers) {
-    kv::NodeInfo info = *first_->FindNode(line.address);
-    info.zone = line.zone;
-    Server* const server =
-        servers_.emplace_back(std::make_unique<Server>(this, info)).get();
-    by_id_[info.id] = server;
-  }
-  // The first server asks all others twice, four at a time. They ask it in
-  // turn.
-  Server* const voucher = servers_.front().get();
-  const uint64_t map_bytes = kv::EncodeClusterMap(*first_).size();
-  for (const auto& server : servers_) {
-    for (int round = 0; round < 2; ++round) {
-      voucher->Count(kInquiryBytes);
-      server->Count(kInquiryBytes + map_bytes, map_bytes);
-    }
-    server->Count(kInquiryBytes);
-    voucher->Count(kInquiryBytes + map_bytes, map_bytes);
-  }
-  const uint64_t asking = 2 * servers_.size() * Server::kDelay;
-  queue_.Add(asking, [this, voucher] { voucher->Start(first_); });
-  for (size_t n = 1; n < servers_.size(); ++n) {
-    const uint64_t pause = n * 7919 % servers_.size() * kPausePerServer;
-    queue_.Add(asking + pause, [this, n] { Inquire(servers_[n].get()); });
-  }
+      std::make_shared<const kv::ClusterMap>(kv::InitialClusterMap(file_));
+  for (int n = 0; n < servers; ++n) AddServer();
 }
 
 LargeCluster::~LargeCluster() {
   queue_.Clear();
   servers_.clear();
-}
-
-// As server/join/vouching.h, whose functions block.
-void LargeCluster::Inquire(Server* server) {
-  Server* const voucher = servers_.front().get();
-  const Map map = voucher->maps()->Get();
-  const uint64_t bytes = kv::EncodeClusterMap(*map).size();
-  server->Count(kInquiryBytes);
-  constexpr uint64_t kIncarnationBytes = 20;
-  voucher->Count(kInquiryBytes + bytes + servers_.size() * kIncarnationBytes,
-                 bytes);
-  const absl::StatusOr<server::FirstStart> start = server::DecideFirstStart(
-      *first_, server->info().address,
-      {{voucher->info().address, server::InquiryReply{map}}},
-      server::MayLack::kAnybody);
-  KV739_KV_CHECK(start.ok() && start->kind == server::FirstStart::Kind::kBegin,
-                 "a server of a new cluster does not begin");
-  server->Start(start->map);
+  killed_.clear();
 }
 
 void LargeCluster::AddServer() {
-  const kv::ServerLine line = LineOf(servers_.size());
-  const kv::NodeInfo info{
-      .id = raft::NodeId(servers_.size() * 0x9e3779b97f4a7c15),
-      .address = line.address,
-      .metrics_port = line.metrics_port,
-      .http_port = line.http_port,
-      .zone = line.zone};
-  by_id_[info.id] =
-      servers_.emplace_back(std::make_unique<Server>(this, info)).get();
-  AskToJoin(servers_.back().get());
+  servers_.emplace_back();
+  Launch(servers_.size() - 1, SimDirectory(++disks_), /*new_cluster=*/false);
 }
 
-void LargeCluster::AskToJoin(Server* server) {
-  const Map map = newest_;
-  if (map->FindNode(server->info().id) != nullptr) return server->Start(map);
-  if (Server* const leader = LeaderOf(kv::kDirectoryGroup)) {
-    kv::NodeInfo node = server->info();
-    node.zone.clear();  // it reports that later
-    server->Count(kInquiryBytes);
-    leader->host()->ProposeDirectoryChange(kv::AddNode{std::move(node)},
-                                           [](const auto& /*answer*/) {});
-  }
-  queue_.Add(now() + 100 * kMillisecond, [this, server] { AskToJoin(server); });
+void LargeCluster::Launch(size_t number, SimDirectory directory,
+                          bool new_cluster) {
+  const kv::ServerLine line = LineOf(number);
+  server::StartOptions options{.cluster = file_, .listen = line.address};
+  options.new_cluster = new_cluster;
+  options.join = number >= file_.servers.size();
+  if (options.join) options.cluster.servers.resize(kv::kFullGroup);
+  by_host_[line.address.host] = number;
+  servers_[number] = std::make_unique<Server>(this, line, std::move(directory));
+  servers_[number]->Start(std::move(options));
+}
+
+void LargeCluster::Kill(int number) { servers_[number]->Kill(); }
+
+void LargeCluster::Restart(int number, bool new_disk, bool new_cluster) {
+  const Server& old = *killed_.emplace_back(std::move(servers_[number]));
+  KV739_KV_CHECK(new_disk || !old.directory().initialized(),
+                 "the store of a killed server is not kept");
+  Launch(number, new_disk ? SimDirectory(++disks_) : old.directory(),
+         new_cluster);
+}
+
+void LargeCluster::IsolateServer(int number, bool isolated) {
+  servers_[number]->Isolate(isolated);
+}
+
+void LargeCluster::AfterReplies(int number, int replies,
+                                std::function<void()> event) {
+  servers_[number]->AfterReplies(replies, std::move(event));
+}
+
+bool LargeCluster::Serves(int number) const {
+  return servers_[number]->host() != nullptr;
+}
+
+int LargeCluster::CountServing() const {
+  return std::ranges::count_if(
+      servers_, [](const auto& server) { return server->host() != nullptr; });
+}
+
+bool LargeCluster::HasNewId(int number) const {
+  const SimDirectory& directory = servers_[number]->directory();
+  return directory.has_identity() &&
+         directory.identity().node != first_->nodes[number].id;
 }
 
 void LargeCluster::Isolate(int zone, bool isolated) {
@@ -140,13 +120,14 @@ bool LargeCluster::RunUntil(uint64_t seconds,
 }
 
 LargeCluster::Server* LargeCluster::Find(raft::NodeId id) const {
-  return by_id_.at(id);
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 LargeCluster::Server* LargeCluster::LeaderOf(raft::GroupId group) const {
   for (const raft::NodeId id : newest_->FindGroup(group)->members) {
     Server* const server = Find(id);
-    if (server->host() != nullptr && !server->isolated() &&
+    if (server != nullptr && !server->isolated() &&
         server->host()->LeaderOf(group) == id) {
       return server;
     }

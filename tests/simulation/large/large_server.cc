@@ -4,7 +4,9 @@
 #include <string>
 
 #include "kv/base/invariant.h"
+#include "kv/directory/directory.h"
 #include "server/host/host_options.h"
+#include "server/join/joining.h"
 #include "server/replica/replica_store.h"
 
 namespace kv739::world {
@@ -13,6 +15,8 @@ namespace {
 constexpr uint64_t kTick = 20 * kMillisecond;
 constexpr uint64_t kKeepalive = 4 * kSecond;
 constexpr uint64_t kTicksPerReconnect = 12;
+constexpr uint64_t kRequestBytes = 200;
+constexpr uint64_t kIncarnationBytes = 20;
 
 void Check(const absl::Status& status) {
   KV739_KV_CHECK(status.ok(), status.ToString().c_str());
@@ -33,15 +37,108 @@ struct LargeCluster::Server::Stream {
 };
 
 void LargeCluster::Server::After(uint64_t delay, Task task) {
-  cluster_->queue_.Add(cluster_->now() + delay, std::move(task));
+  cluster_->queue_.Add(cluster_->now() + delay,
+                       [this, task = std::move(task)]() mutable {
+                         if (!killed_) task();
+                       });
 }
 
-void LargeCluster::Server::Start(const Map& map) {
+// ---- the start ----
+
+void LargeCluster::Server::Start(server::StartOptions options) {
+  SimStart::Parts parts;
+  parts.directory = &directory_;
+  parts.clock = &clock_;
+  parts.seed = random_.Next();
+  parts.after = std::bind_front(&Server::After, this);
+  parts.inquire = [this](const kv::Address& to, auto reply) {
+    ++cluster_->inquiries_;
+    Request<server::InquiryReply>(to, reply, [this](Server* other, auto back) {
+      other->AnswerInquiry(info_.address, back);
+    });
+  };
+  parts.join = [this](const kv::Address& to, const auto& question, auto reply) {
+    Request<server::JoinReply>(to, reply, [question](Server* other, auto back) {
+      other->AnswerJoin(question, back);
+    });
+  };
+  parts.done = [this](const absl::StatusOr<server::StartDecision>& decision,
+                      bool /*removed*/) {
+    start_ = nullptr;
+    Serve(Checked(decision));
+  };
+  start_ = SimStart::Begin(std::move(options), std::move(parts));
+}
+
+void LargeCluster::Server::Kill() {
+  Isolate(true);
+  killed_ = true;
+  cluster_->by_id_.erase(info_.id);
+}
+
+void LargeCluster::Server::AfterReplies(int replies,
+                                        std::function<void()> event) {
+  replies_until_event_ = replies;
+  event_ = std::move(event);
+}
+
+template <typename T>
+void LargeCluster::Server::Request(
+    const kv::Address& to, SimStart::Reply<T> reply,
+    std::function<void(Server*, SimStart::Reply<T>)> handle) {
+  Count(kRequestBytes);
+  After(2 * kDelay, [this, to, reply, handle] {
+    Server* const other =
+        cluster_->servers_[cluster_->by_host_.at(to.host)].get();
+    if (other->killed_) return reply(absl::UnavailableError("refused"));
+    if (!isolated_ && !other->isolated_) handle(other, reply);
+  });
+}
+
+void LargeCluster::Server::AnswerInquiry(
+    const kv::Address& from,
+    const SimStart::Reply<server::InquiryReply>& reply) {
+  absl::StatusOr<server::InquiryReply> answer =
+      host_ == nullptr
+          ? start_->announcement()
+          : server::HandleInquiry(*maps_, directory_, from.ToString());
+  if (answer.ok()) {
+    // Sharing the first map saves memory and time.
+    if (answer->is_new) answer->map = cluster_->first_;
+    CountReply(answer->map.get(), answer->vouched.size());
+    if (--replies_until_event_ == 0) After(0, std::move(event_));
+  }
+  reply(std::move(answer));
+}
+
+void LargeCluster::Server::AnswerJoin(
+    const server::JoinQuestion& question,
+    const SimStart::Reply<server::JoinReply>& reply) {
+  if (host_ == nullptr) return reply(absl::UnavailableError("not started"));
+  server::HandleJoin(
+      question, maps_.get(),
+      std::bind_front(&server::Host::ProposeDirectoryChange, host_.get()),
+      [this, reply](absl::StatusOr<server::JoinReply> answer) {
+        CountReply(answer.ok() && answer->map ? &*answer->map : nullptr, 0);
+        reply(std::move(answer));
+      });
+}
+
+void LargeCluster::Server::CountReply(const kv::ClusterMap* map,
+                                      size_t incarnations) {
+  const uint64_t bytes = map == nullptr ? 0 : kv::EncodeClusterMap(*map).size();
+  Count(kRequestBytes + bytes + incarnations * kIncarnationBytes, bytes);
+}
+
+void LargeCluster::Server::Serve(const server::StartDecision& decision) {
+  info_.id = decision.self.id;
+  cluster_->by_id_[info_.id] = this;
+  Check(directory_.MarkInitialized());
   const wal::WalOptions log_options{.segment_bytes = 64 << 10, .new_log_id = 1};
   Check(server::CreateReplicas(
       engine_.get(),
       Checked(wal::Wal::Open(&files_, "/wal", log_options)).get(),
-      *cluster_->first_, info_.id));
+      decision.first, info_.id));
   wal_ = Checked(wal::Wal::Open(&files_, "/wal", log_options));
   auto replicas = Checked(server::LoadReplicas(engine_.get(), wal_.get(), ""));
   log_ = std::make_unique<SimLog>(SimLog::Parts{
@@ -54,7 +151,7 @@ void LargeCluster::Server::Start(const Map& map) {
       .on_durable = [](const wal::GroupWrite& /*write*/) {},
       .on_failure = [](const absl::Status& status,
                        const auto& /*writes*/) { Check(status); }});
-  maps_ = std::make_unique<server::MapHolder>(map);
+  maps_ = std::make_unique<server::MapHolder>(decision.map);
   maps_->Listen([this] {
     if (maps_->epoch() > cluster_->newest_->epoch)
       cluster_->newest_ = maps_->Get();
@@ -62,6 +159,7 @@ void LargeCluster::Server::Start(const Map& map) {
   server::HostOptions options = server::MakeHostOptions({}, info_.id);
   options.loops = 1;
   options.zone = info_.zone;
+  options.all_starting = !directory_.Vouched().empty();
   server::HostParts parts;
   parts.engine = engine_.get();
   parts.log = log_.get();
@@ -112,8 +210,8 @@ void LargeCluster::Server::UpdateLinks() {
   }
   const auto connect = [this](raft::NodeId id) {
     Server* const peer = cluster_->Find(id);
-    if (peer == this || isolated_ || peer->isolated_ ||
-        peer->host_ == nullptr || Connected(id)) {
+    if (peer == nullptr || peer == this || isolated_ || peer->isolated_ ||
+        Connected(id) || !Meet(*peer) || !peer->Meet(*this)) {
       return;
     }
     Open(peer);
@@ -125,6 +223,12 @@ void LargeCluster::Server::UpdateLinks() {
     const Map map = maps_->Get();
     std::ranges::for_each(map->nodes, connect, &kv::NodeInfo::id);
   }
+}
+
+bool LargeCluster::Server::Meet(const Server& peer) {
+  return directory_
+      .CheckPeer(peer.info_.id, peer.directory_.identity().incarnation)
+      .ok();
 }
 
 void LargeCluster::Server::Open(Server* peer) {
@@ -141,7 +245,7 @@ void LargeCluster::Server::Close(Server* peer) {
 
 void LargeCluster::Server::Isolate(bool isolated) {
   isolated_ = isolated;
-  UpdateLinks();
+  if (host() != nullptr) UpdateLinks();
 }
 
 // ---- messages ----
@@ -202,6 +306,7 @@ void LargeCluster::Server::Fetch(raft::NodeId from,
                                  std::shared_ptr<server::SnapshotSink> sink) {
   After(2 * kDelay, [this, source = cluster_->Find(from),
                      request = std::move(request), sink = std::move(sink)] {
+    if (source == nullptr) return sink->OnEnd(absl::UnavailableError("down"));
     auto cursor = source->host_->snapshots()->OpenSnapshot(info_.id, request);
     const absl::Status status =
         cursor.ok() ? sink->OnInfo((*cursor)->info()) : cursor.status();

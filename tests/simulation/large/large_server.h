@@ -2,6 +2,7 @@
 #ifndef KV739_TESTS_SIMULATION_LARGE_LARGE_SERVER_H_
 #define KV739_TESTS_SIMULATION_LARGE_LARGE_SERVER_H_
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -20,10 +21,16 @@ class LargeCluster::Server final : private server::Transport,
  public:
   static constexpr uint64_t kDelay = 500 * kMicrosecond;  // one way
 
-  Server(LargeCluster* cluster, kv::NodeInfo info)
-      : cluster_(cluster), info_(std::move(info)) {}
+  Server(LargeCluster* cluster, const kv::ServerLine& line,
+         SimDirectory directory)
+      : cluster_(cluster),
+        info_{.address = line.address, .zone = line.zone},
+        directory_(std::move(directory)) {}
 
-  void Start(const Map& map);
+  // Finds out who the server is, and then serves.
+  void Start(server::StartOptions options);
+  void Kill();
+  void AfterReplies(int replies, std::function<void()> event);
   void Isolate(bool isolated);
   // Opens the connections that it needs, and closes those that nobody needs.
   void UpdateLinks();
@@ -31,7 +38,9 @@ class LargeCluster::Server final : private server::Transport,
 
   const kv::NodeInfo& info() const { return info_; }
   bool isolated() const { return isolated_; }
-  server::Host* host() const { return host_.get(); }  // null before Start()
+  const SimDirectory& directory() const { return directory_; }
+  // Null unless it serves.
+  server::Host* host() const { return killed_ ? nullptr : host_.get(); }
   const server::MapHolder* maps() const { return maps_.get(); }
   size_t links() const { return links_.size(); }
   Traffic TakeTraffic() { return std::exchange(traffic_, {}); }
@@ -62,8 +71,20 @@ class LargeCluster::Server final : private server::Transport,
   void Cancel(const server::SnapshotSink* /*sink*/) override {}
 
   void After(uint64_t delay, Task task);
+  // Has the server at `to` run `handle`, unless it cannot be reached.
+  template <typename T>
+  void Request(const kv::Address& to, SimStart::Reply<T> reply,
+               std::function<void(Server*, SimStart::Reply<T>)> handle);
+  void AnswerInquiry(const kv::Address& from,
+                     const SimStart::Reply<server::InquiryReply>& reply);
+  void AnswerJoin(const server::JoinQuestion& question,
+                  const SimStart::Reply<server::JoinReply>& reply);
+  void CountReply(const kv::ClusterMap* map, size_t incarnations);
+  void Serve(const server::StartDecision& decision);
   void Tick();
   bool Wants(raft::NodeId peer) const;
+  // Returns false if it knows the peer with another disk.
+  bool Meet(const Server& peer);
   void Open(Server* peer);
   void Close(Server* peer);
   void Post(Link* link, PeerBatch batch);
@@ -71,7 +92,12 @@ class LargeCluster::Server final : private server::Transport,
   void Continue(std::unique_ptr<Stream> stream);
 
   LargeCluster* const cluster_;
-  const kv::NodeInfo info_;
+  kv::NodeInfo info_;  // has an id once it serves
+  SimDirectory directory_;
+  std::shared_ptr<SimStart> start_;
+  int replies_until_event_ = 0;
+  std::function<void()> event_;
+  bool killed_ = false;
   bool isolated_ = false;
   uint64_t epoch_ = 0;
   uint64_t ticks_ = 0;
@@ -80,7 +106,7 @@ class LargeCluster::Server final : private server::Transport,
   Traffic traffic_;
 
   SimClock clock_{&cluster_->queue_};
-  sim::SimRandom random_{info_.id.value()};
+  sim::SimRandom random_{directory_.identity().incarnation};
   wal::FakeFileSystem files_;
   std::unique_ptr<kv::MemoryEngine> engine_ = kv::NewMemoryEngine();
   kv::SpaceLedger disk_{[] { return uint64_t{1} << 40; }, kReserveBytes};

@@ -117,10 +117,9 @@ class JoiningTest : public testing::Test {
     auto membership = Begin();
     EXPECT_TRUE(membership.ok()) << membership.status();
     if (!membership.ok()) return Membership();
-    if (membership->joining) {
+    if (membership->joining()) {
       config_.deadline = absl::Minutes(1);
-      absl::Status status =
-          Join(config_, questions_, membership->directory.get(), &*membership);
+      absl::Status status = Join(config_, questions_, &*membership);
       EXPECT_TRUE(status.ok()) << status;
     }
     WriteText(membership->directory->wal_path() + "/1", "x");
@@ -177,7 +176,7 @@ TEST_F(JoiningTest, ItBeginsNothingWhileOneWithDataMayBeMissing) {
   up_ = met_ = true;
   const auto made = Begin();
   ASSERT_TRUE(made.ok()) << made.status();
-  EXPECT_TRUE(made->joining);
+  EXPECT_TRUE(made->joining());
   EXPECT_NE(made->self.id, FileId("h:1"));
   EXPECT_EQ(presences_, 0) << "its port is needed";
   ASSERT_FALSE(explanations_.empty());
@@ -205,6 +204,27 @@ class HundredServersTest : public JoiningTest {
     };
   }
 
+  Inquiries InquireAtAll() const {
+    std::vector<kv::Address> servers;
+    for (const kv::NodeInfo& node : cluster_.nodes) {
+      servers.push_back(node.address);
+    }
+    return {servers, config_.listen, kInquireTimeout};
+  }
+  // No time passes.
+  void FinishRound(Inquiries* inquiries) {
+    while (!inquiries->round_is_over()) {
+      for (const Inquiry& one : inquiries->Take()) {
+        inquiries->Record(
+            absl::UnixEpoch(),
+            {one.number, questions_.inquire(one.to, one.own, one.timeout)});
+      }
+    }
+  }
+  void AskSome(Inquiries* inquiries) {
+    inquiries->BeginRound(absl::UnixEpoch());
+    FinishRound(inquiries);
+  }
   raft::NodeId Self() const { return cluster_.FindNode(config_.listen)->id; }
 
   std::atomic<size_t> calls_ = 0;
@@ -214,23 +234,24 @@ class HundredServersTest : public JoiningTest {
 
 TEST_F(HundredServersTest, AServerThatHasRepliedIsNotAskedAgain) {
   last_ = 50;
-  Inquiries inquiries(config_, questions_);
-  inquiries.AskSome();
+  Inquiries inquiries = InquireAtAll();
+  AskSome(&inquiries);
   EXPECT_LT(calls_.exchange(0), 49 + 2 * Inquiries::kFailuresPerRound);
-  inquiries.AskSome();
+  AskSome(&inquiries);
   EXPECT_LT(calls_.exchange(0), 2 * Inquiries::kFailuresPerRound);
   last_ = 100;
-  inquiries.AskSome();
+  AskSome(&inquiries);
   EXPECT_EQ(calls_, 50u);
   EXPECT_FALSE(inquiries.AskSkipped());
 }
 
 TEST_F(HundredServersTest, ASlowServerGetsMoreTime) {
   needs_ = 3 * kInquireTimeout;
-  Inquiries inquiries(config_, questions_);
+  Inquiries inquiries = InquireAtAll();
   for (int round = 0; round < 3; ++round) {
-    inquiries.AskSome();
+    AskSome(&inquiries);
     inquiries.AskSkipped();
+    FinishRound(&inquiries);
   }
   for (const Asked& other : inquiries.asked()) EXPECT_TRUE(other.reply.ok());
 }
@@ -245,7 +266,7 @@ TEST_F(HundredServersTest, EveryServerIsAskedBeforeItGoesOnWithoutSome) {
   };
   const auto membership = Begin();
   ASSERT_TRUE(membership.ok()) << membership.status();
-  EXPECT_TRUE(membership->joining);
+  EXPECT_TRUE(membership->joining());
 }
 
 TEST_F(HundredServersTest, TheFirstServerVouchesIfAllAreNewTwice) {
@@ -260,7 +281,7 @@ TEST_F(HundredServersTest, TheFirstServerVouchesIfAllAreNewTwice) {
   EXPECT_EQ(calls_.exchange(0), 2 * 99u);
   config_.data_dir = temp_.Sub("again");
   --new_until;
-  EXPECT_FALSE(Begin()->all_starting);
+  EXPECT_TRUE(Begin()->directory->Vouched().empty());
 }
 
 TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
@@ -278,8 +299,8 @@ TEST_F(HundredServersTest, OnlyAServerThatIsVouchedForNeedNotAskAll) {
     config_.data_dir = temp_.Sub(absl::StrCat(vouched));
     const auto membership = Begin();
     ASSERT_TRUE(membership.ok()) << membership.status();
-    EXPECT_EQ(membership->joining, vouched != 7);
-    EXPECT_EQ(membership->all_starting, vouched == 7);
+    EXPECT_EQ(membership->joining(), vouched != 7);
+    EXPECT_EQ(membership->directory->Vouched().empty(), vouched != 7);
     EXPECT_EQ(calls_.exchange(0) == 1, vouched == 7);
   }
 }
@@ -294,7 +315,7 @@ TEST_F(HundredServersTest, TheVoucherNeedNotBeInGroupZero) {
     return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
                         .vouched = {{Self(), reserved_}}};
   };
-  EXPECT_FALSE(Begin()->joining);
+  EXPECT_FALSE(Begin()->joining());
   EXPECT_EQ(calls_, 1u);
 }
 
@@ -310,7 +331,7 @@ TEST_F(HundredServersTest, ASlowVoucherDoesNotMakeEveryServerAskAll) {
                         .is_new = to.port != 1 || ++voucher_calls <= 21,
                         .vouched = {{Self(), reserved_}}};
   };
-  EXPECT_FALSE(Begin()->joining);
+  EXPECT_FALSE(Begin()->joining());
   EXPECT_LE(calls_, 5u);
 }
 
@@ -364,7 +385,7 @@ TEST_P(VouchedStartTest, AnyServerRecognizesALostDisk) {
         .vouched = {{Self(), reserved_},
                     {map->FindNode(At("h:50"))->id, interrupted}}};
   };
-  ASSERT_TRUE(Start().all_starting);
+  ASSERT_FALSE(Start().joining());
   ASSERT_TRUE(Begin()->directory->KeepLevel(map->feature_level).ok());
   const auto survivor = Begin();
   ASSERT_TRUE(survivor.ok()) << survivor.status();
@@ -379,20 +400,20 @@ TEST_P(VouchedStartTest, AnyServerRecognizesALostDisk) {
                : InquiryReply{.map = map, .is_new = true};
   };
   config_.data_dir = temp_.Sub("replaced");
-  EXPECT_TRUE(Begin()->joining);
+  EXPECT_TRUE(Begin()->joining());
 
   std::filesystem::copy(temp_.Sub("interrupted"), temp_.Sub("copy"));
   // A server that was only stopped while it waited keeps its place.
   config_.data_dir = temp_.Sub("interrupted");
   const auto resumed = Begin();
   ASSERT_TRUE(resumed.ok()) << resumed.status();
-  EXPECT_FALSE(resumed->joining);
+  EXPECT_FALSE(resumed->joining());
   EXPECT_EQ(resumed->directory->identity().incarnation, interrupted);
 
   // Once it has run, a copy of its empty directory is a lost disk too.
   ASSERT_TRUE(survivor->directory->CheckPeer(Self(), interrupted).ok());
   config_.data_dir = temp_.Sub("copy");
-  EXPECT_TRUE(Begin()->joining);
+  EXPECT_TRUE(Begin()->joining());
 }
 
 TEST_F(JoiningTest, ACorruptVouchedFilePreventsAStartUntilAllServersHaveRun) {
@@ -428,7 +449,7 @@ TEST_F(JoiningTest, AnOperatorMaySayThatTheMissingAreGone) {
   const auto made = Begin();
   ASSERT_TRUE(made.ok()) << made.status();
   EXPECT_EQ(made->self.id, FileId("h:1"));
-  EXPECT_FALSE(made->joining);
+  EXPECT_FALSE(made->joining());
 }
 
 // The others' file has the same lines in another order, and gives the cluster.
@@ -480,7 +501,7 @@ TEST_F(JoiningTest, AServerTakesTheNamesThatTheOthersHave) {
   config_.cluster = File("other-name:1\nother-name:2\nother-name:3\n");
   config_.listen = At("other-name:1");
   up_ = met_ = true;
-  EXPECT_TRUE(Begin()->joining);
+  EXPECT_TRUE(Begin()->joining());
 }
 
 TEST_F(JoiningTest, AFirstStartThatWasCutOffGoesOn) {
@@ -491,7 +512,7 @@ TEST_F(JoiningTest, AFirstStartThatWasCutOffGoesOn) {
   ASSERT_TRUE(again.ok()) << again.status();
   EXPECT_EQ(again->self.id, FileId("h:1"));
   EXPECT_EQ(again->map->cluster_id, cluster);
-  EXPECT_FALSE(again->joining);
+  EXPECT_FALSE(again->joining());
   EXPECT_EQ(again->first.groups.size(), 1u);
 }
 
@@ -604,7 +625,7 @@ TEST_F(JoiningTest, JoiningThatWasCutOffGoesOnUnderTheSameId) {
   {
     const auto again = Begin();
     ASSERT_TRUE(again.ok()) << again.status();
-    EXPECT_TRUE(again->joining);
+    EXPECT_TRUE(again->joining());
     EXPECT_EQ(again->self.id, id);
   }
   // The directory has it, the answer was lost.
@@ -614,7 +635,7 @@ TEST_F(JoiningTest, JoiningThatWasCutOffGoesOnUnderTheSameId) {
   Change(kv::AddNode{node});
   const auto again = Begin();
   ASSERT_TRUE(again.ok()) << again.status();
-  EXPECT_FALSE(again->joining);
+  EXPECT_FALSE(again->joining());
   EXPECT_EQ(again->self.id, id);
   EXPECT_TRUE(joins_.empty());
 }
@@ -637,16 +658,15 @@ TEST_F(JoiningTest, JoiningEndsWithWhatTheOthersRefuse) {
   config_.join = true;
   auto made = Begin();
   refusal_ = absl::FailedPreconditionError("we are full");
-  absl::Status status =
-      Join(config_, questions_, made->directory.get(), &*made);
+  absl::Status status = Join(config_, questions_, &*made);
   EXPECT_THAT(std::string(status.message()), HasSubstr("we are full"));
   EXPECT_EQ(joins_.size(), 1u);
   refusal_ = absl::UnavailableError("not now");
-  status = Join(config_, questions_, made->directory.get(), &*made);
+  status = Join(config_, questions_, &*made);
   EXPECT_TRUE(absl::IsUnavailable(status));
   EXPECT_THAT(std::string(status.message()), HasSubstr("not now"));
   refusal_ = absl::UnimplementedError("");
-  status = Join(config_, questions_, made->directory.get(), &*made);
+  status = Join(config_, questions_, &*made);
   EXPECT_THAT(std::string(status.message()), HasSubstr("is itself waiting"));
 }
 
@@ -654,10 +674,9 @@ TEST_F(JoiningTest, JoiningEndsWithWhatTheOthersRefuse) {
 TEST_F(JoiningTest, WhoLostItsDiskWaitsForALeaderAndSaysForWhom) {
   up_ = met_ = true;
   auto made = Begin();
-  ASSERT_TRUE(made->joining);
+  ASSERT_TRUE(made->joining());
   explanations_.clear();
-  const absl::Status status =
-      Join(config_, questions_, made->directory.get(), &*made);
+  const absl::Status status = Join(config_, questions_, &*made);
   EXPECT_TRUE(status.ok()) << status;
   EXPECT_GE(joins_.size(), 3u);
   ASSERT_FALSE(explanations_.empty());
