@@ -8,6 +8,7 @@
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
+#include "raft/planted.h"
 #include "server/base/first_level.h"
 
 namespace kv739::server {
@@ -57,15 +58,16 @@ void Neighbors::ReadMap() {
       static_cast<size_t>(absl::c_count_if(map.nodes, [](const auto& node) {
         return node.state != kv::NodeState::kLeft;
       }));
-  const bool is_new = options_.all_starting &&
-                      !AllServersHaveRun(map.feature_level) &&
-                      now_ms_ < kNewClusterMs;
+  const bool is_new = now_ms_ < kNewClusterMs;
+  const bool vouched =
+      options_.vouched && !AllServersHaveRun(map.feature_level) &&
+      (is_new || !KV739_PLANTED(M9_vouched_servers_connect_to_all));
   const bool has_rosters = map.feature_level >= kv::kNeighborLevel;
   const bool sparse =
-      servers > options_.full_mesh_servers && (has_rosters || is_new);
+      servers > options_.full_mesh_servers && (has_rosters || vouched);
   const kv::GroupInfo* const directory = map.FindGroup(kv::kDirectoryGroup);
   all_ = !sparse || directory == nullptr || directory->Concerns(options_.self);
-  reports_ = all_ && sparse && has_rosters;
+  reports_ = all_ && sparse && (has_rosters || !is_new);
   if (!reports_) whole_roster_at_ms_.clear();
   std::erase_if(rosters_, [&](const auto& roster) {
     return all_ || !directory->Concerns(roster.first);
@@ -104,10 +106,9 @@ void Neighbors::Apply() {
 void Neighbors::Tick(uint64_t now) {
   {
     const std::lock_guard lock(mutex_);
+    const bool was_new = now_ms_ < kNewClusterMs;
     now_ms_ = now * options_.tick_ms;
-    if (map_ == nullptr || (!AllServersHaveRun(map_->feature_level) && !all_)) {
-      ReadMap();
-    }
+    if (map_ == nullptr || (was_new && now_ms_ >= kNewClusterMs)) ReadMap();
     const auto connected = [this](raft::NodeId id) {
       return transport_->Connected(id);
     };

@@ -6,7 +6,8 @@
 //   - for kLingerMs, every server that it has a message for.
 // In a small cluster, and in one with servers of an earlier release, all
 // servers are neighbors. So they are while a server has never run, because only
-// those that have met a server can then tell that it has lost its disk.
+// those that have met a server can then tell that it has lost its disk. After a
+// vouched start (server/join/vouching.h), they can tell without meeting it.
 //
 // The members of group 0 tell the others which servers they are connected to,
 // and from which host (NodeMessage::Kind::kRoster). So IsThere() and Hosts()
@@ -42,7 +43,8 @@ class Neighbors {
   static constexpr size_t kMaxHeldBytes = 2 * kMaxNodeMessageBytes;
   // Starts and most changes of members end sooner, and need no spare.
   static constexpr uint64_t kSparesAfterMs = 3'000;
-  // A cluster that keeps its first feature level for longer is not new.
+  // Rosters change all the time while servers start, so they are sent only from
+  // this time on, unless the feature level rises first.
   static constexpr uint64_t kNewClusterMs = 60'000;
   // Changes are sent at once. This repairs a roster after a lost message.
   static constexpr uint64_t kWholeRosterMs = 60'000;
@@ -51,7 +53,7 @@ class Neighbors {
     raft::NodeId self;
     size_t full_mesh_servers = SIZE_MAX;  // largest size of a full mesh
     uint64_t tick_ms = 20;
-    bool all_starting = true;  // see HostOptions
+    bool vouched = true;  // this server has the vouched incarnations
   };
   // By server; the host is numeric.
   using Roster = std::map<raft::NodeId, std::string>;

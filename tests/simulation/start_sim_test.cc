@@ -74,6 +74,19 @@ class LargeStartTest : public ::testing::Test {
   size_t most_connections_ = 0;
 };
 
+TEST_F(LargeStartTest, AServerDiesAfterItWasVouchedFor) {
+  Begin(100);
+  ASSERT_TRUE(Await(10, [&] { return cluster_->Serves(0); }));
+  cluster_->Kill(50);
+  ASSERT_TRUE(AwaitServing(99));
+  Pass(70);
+  EXPECT_TRUE(cluster_->WriteEverywhere());
+  ExpectFewConnections();
+  cluster_->Restart(50, /*new_disk=*/true);
+  EXPECT_TRUE(AwaitFeatureLevel());
+  EXPECT_TRUE(cluster_->HasNewId(50));
+}
+
 TEST_F(LargeStartTest, AServerDiesBetweenTheRoundsOfTheVoucher) {
   Begin(100);
   cluster_->AfterReplies(50, 2, [&] { cluster_->Kill(50); });

@@ -87,11 +87,20 @@ TEST(Neighbors, TheirNumberDoesNotGrowWithTheCluster) {
 TEST(Neighbors, SmallClustersAndEarlierReleasesConnectAllServers) {
   EXPECT_EQ(Member(MapOfServers(15), 2).wires.wanted, std::nullopt);
   EXPECT_EQ(Member(MapOfServers(100, 9), 2).wires.wanted, std::nullopt);
+}
+
+TEST(Neighbors, StayFewAfterAVouchedStartThatLacksAServer) {
   for (const uint32_t level : {0, 1}) {  // 1: with hash tags
-    Member first(MapOfServers(100, level), 2);
-    EXPECT_THAT(first.wires.wanted, Optional(SizeIs(9))) << "it may be new";
-    first.neighbors.Tick(Neighbors::kNewClusterMs);
-    EXPECT_EQ(first.wires.wanted, std::nullopt);
+    const kv::ClusterMap map = MapOfServers(100, level);
+    const raft::NodeId far = map.groups[7].members[0];
+    Member member(map, 2);
+    Member reporter(map, 0);
+    reporter.TellRoster(&member, 1);
+    EXPECT_FALSE(member.neighbors.IsThere(far));
+    reporter.TellRoster(&member, Neighbors::kNewClusterMs);
+    member.neighbors.Tick(Neighbors::kNewClusterMs);
+    EXPECT_THAT(member.wires.wanted, Optional(SizeIs(9)));
+    EXPECT_TRUE(member.neighbors.IsThere(far));
   }
 }
 
@@ -102,7 +111,7 @@ TEST(Neighbors, AllServersConnectWhileOneMayNeverHaveRun) {
     NeighborWires wires;
     Neighbors({.self = map->groups[2].members[0],
                .full_mesh_servers = 15,
-               .all_starting = false},
+               .vouched = false},
               &maps, &wires)
         .OnNewMap();
     EXPECT_EQ(wires.wanted.has_value(), level != 0);
