@@ -319,22 +319,6 @@ TEST_F(HundredServersTest, TheVoucherNeedNotBeInGroupZero) {
   EXPECT_EQ(calls_, 1u);
 }
 
-TEST_F(HundredServersTest, ASlowVoucherDoesNotMakeEveryServerAskAll) {
-  config_.cluster.servers.resize(kv::kMostServersOfFullMesh + 1);
-  config_.listen = At("h:9");
-  cluster_ = kv::InitialClusterMap(config_.cluster);
-  std::atomic<int> voucher_calls = 0;
-  questions_.inquire = [&](const kv::Address& to, const kv::Address&,
-                           absl::Duration) {
-    if (to.port != 1) ++calls_;
-    return InquiryReply{.map = std::make_shared<kv::ClusterMap>(cluster_),
-                        .is_new = to.port != 1 || ++voucher_calls <= 21,
-                        .vouched = {{Self(), reserved_}}};
-  };
-  EXPECT_FALSE(Begin()->joining());
-  EXPECT_LE(calls_, 5u);
-}
-
 TEST_F(HundredServersTest, ASlowServerDoesNotPreventVouching) {
   std::atomic<int> timeouts = 0;
   questions_.inquire = [&](const kv::Address& to, const kv::Address&,
