@@ -17,7 +17,7 @@ target_link_libraries(kv739_http PUBLIC absl::any_invocable absl::flat_hash_set 
 # What runs at a start: command line, settings, which server this is, and the
 # supervisor.
 file(GLOB config_sources CONFIGURE_DEPENDS config/*.cc join/*.cc *.cc)
-list(FILTER config_sources EXCLUDE REGEX "/(main|node)\\.cc$")
+list(FILTER config_sources EXCLUDE REGEX "/server/(main|node[a-z_]*)\\.cc$")
 add_library(kv739_config OBJECT ${config_sources})
 kv739_warnings(kv739_config)
 kv739_unity(kv739_config MERGE ALL)
@@ -75,7 +75,8 @@ kv739_no_exceptions(kv739_redis)
 target_link_libraries(kv739_redis PUBLIC kv739_server kv739_collection
   PRIVATE absl::cleanup absl::int128 absl::random_random absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
 
-kv739_library(kv739_main main.cc node.cc)
+kv739_library(kv739_main main.cc node.cc node_front_ends.cc node_identity.cc node_port.cc
+  node_replication.cc node_storage.cc)
 kv739_unity(kv739_main)
 kv739_seldom(kv739_main ONCE)
 target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway kv739_redis)
