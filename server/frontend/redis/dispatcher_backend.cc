@@ -24,7 +24,9 @@ class DispatcherBackend::Caller final : public server::ForwardedCaller {
     if (bytes > 0 && room_->fetch_sub(bytes) < 0) {
       *room_ += std::exchange(bytes, 0);
       std::string().swap(result.value);  // assigning would keep its memory
-      result = kv::Failure(kv::Code::kOverloaded, std::string(kResultDropped));
+      result = kv::Failure(kv::Code::kOverloaded,
+                           "too many large values are being read; retry later",
+                           kv::Subcode::kResultDropped);
     }
     poller_->Post([backend = backend_, id = id_, bytes,
                    result = std::move(result)]() mutable {

@@ -351,7 +351,7 @@ void BatchAttempt::EndWithConflict(std::string key) {
 }
 
 void BatchAttempt::EndWithFailure(kv::Result failure) {
-  if (failure.message == kResultDropped) {
+  if (failure.subcode == kv::Subcode::kResultDropped) {
     return EndWithoutMemory(held_bytes() + kv::kMaxTransactionResultBytes);
   }
   End(Outcome::Of(std::move(failure), !Deadlines::KeepsHalf(*batch_)));

@@ -2,9 +2,7 @@
 
 #include <optional>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/store/space_ledger.h"
 #include "raft/planted.h"
 
 namespace kv739::redis {
@@ -12,7 +10,7 @@ namespace {
 
 bool IsFullDisk(const kv::Result& failure) {
   return failure.code == kv::Code::kOverloaded &&
-         absl::StrContains(failure.message, kv::kDiskIsFull);
+         failure.subcode == kv::Subcode::kDiskFull;
 }
 
 // Never LOADING, TRYAGAIN, CLUSTERDOWN or READONLY: clients repeat a command

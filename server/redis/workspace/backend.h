@@ -104,11 +104,6 @@ class Backend {
   virtual absl::Time WallTime() const = 0;           // any thread
 };
 
-// A backend drops the large result of a read while too many wait for its
-// thread. The read then fails as overloaded, with this message.
-inline constexpr absl::string_view kResultDropped =
-    "too many large values are being read; retry later";
-
 // `map` may be null.
 raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key);
 

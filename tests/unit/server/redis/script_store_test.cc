@@ -37,8 +37,10 @@ class ScriptStoreTest : public ::testing::Test {
   std::string EvalSha(const Connection& connection) {
     return Ask(connection, absl::StrCat("EVALSHA ", sha_, " 0"));
   }
-  void FailWrites(kv::Code code, absl::string_view message) {
-    backend_.intercept = [failure = kv::Failure(code, std::string(message))](
+  void FailWrites(kv::Code code, absl::string_view message,
+                  kv::Subcode subcode = kv::Subcode::kNone) {
+    backend_.intercept = [failure =
+                              kv::Failure(code, std::string(message), subcode)](
                              const kv::Request& request) {
       return request.IsWrite() ? std::optional(failure) : std::nullopt;
     };
@@ -115,7 +117,7 @@ TEST_F(ScriptStoreTest, AFlushOfFewScriptsDoesNotScanTheSlots) {
 TEST_F(ScriptStoreTest, ScriptsRunIfTheClusterCannotHoldThem) {
   for (const kv::Code code : {kv::Code::kInvalidArgument, kv::Code::kOverQuota,
                               kv::Code::kOverloaded}) {
-    FailWrites(code, kv::kDiskIsFull);
+    FailWrites(code, "rejected", kv::Subcode::kDiskFull);
     EXPECT_EQ(Ask(here_, "SCRIPT LOAD PING"), "$40 " + sha_);
     EXPECT_EQ(EvalSha(here_), "+PONG");
   }

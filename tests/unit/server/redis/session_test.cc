@@ -28,9 +28,10 @@ class SessionTest : public SessionFixture {
       return std::optional<kv::Result>();
     };
   }
-  void FailRequests(kv::Code code, const std::string& message = "no leader") {
-    backend_.intercept = [code, message](const kv::Request& /*request*/) {
-      return kv::Failure(code, message);
+  void FailRequests(kv::Code code, const std::string& message = "no leader",
+                    kv::Subcode subcode = kv::Subcode::kNone) {
+    backend_.intercept = [=](const kv::Request& /*request*/) {
+      return kv::Failure(code, message, subcode);
     };
   }
   static std::string WithKeys(std::string command, int keys,
@@ -250,7 +251,7 @@ TEST_F(SessionTest, CommandsOnKeysWaitUntilAnUnknownWriteIsSettled) {
 }
 
 TEST_F(SessionTest, AFullDiskOrNamespaceIsOutOfMemory) {
-  FailRequests(kv::Code::kOverloaded, "the disk is full: 1 MiB are free");
+  FailRequests(kv::Code::kOverloaded, "no space", kv::Subcode::kDiskFull);
   EXPECT_THAT(Do("SET k v"), StartsWith("-OOM"));
   backend_.intercept = [](const kv::Request& request) {
     return absl::StrContains(absl::StrCat(request.key, request.payload()),
@@ -429,7 +430,8 @@ TEST_F(ReadBudgetTest, DroppedResultsAreReadAgain) {
   backend_.intercept = [&](const kv::Request& /*request*/) {
     std::optional<kv::Result> result;
     if (drops-- > 0) {
-      result = kv::Failure(kv::Code::kOverloaded, std::string(kResultDropped));
+      result = kv::Failure(kv::Code::kOverloaded, "too many large values",
+                           kv::Subcode::kResultDropped);
     }
     return result;
   };
