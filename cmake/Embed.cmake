@@ -18,7 +18,7 @@ endforeach()
 file(READ "${SCHEMAS}" schemas)
 file(WRITE "${OUTPUT}" "#include \"server/frontend/http/assets.h\"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 const absl::string_view kSchemas = R\"embedded(${schemas})embedded\";
 
@@ -28,5 +28,5 @@ ${rows}  };
   return kFiles;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 ")

@@ -133,7 +133,8 @@ class StopSwitch {
 // false when it is asked to stop first. The log and the service manager hear of
 // it for as long as it takes, or the latter would end the server.
 bool WaitForRoom(const std::string& data, const absl::Status& why,
-                 const Notification* stop, gateway::StartupProbes* probes) {
+                 const Notification* stop,
+                 http_frontend::StartupProbes* probes) {
   const std::string waiting = absl::StrCat("waiting for free disk space in ",
                                            data, ": ", why.message());
   TellServiceManagerToWait(waiting, absl::Seconds(30));
@@ -180,7 +181,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   for (const std::string& notice : found.notices) {
     LogInfo(EventType::kServer, notice);
   }
-  gateway::StartupProbes probes;
+  http_frontend::StartupProbes probes;
   NodeConfig config;
   config.membership.cluster = *found.cluster;
   config.membership.listen = *found.self;

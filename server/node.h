@@ -26,7 +26,7 @@ struct NodeConfig {
   std::shared_ptr<ReloadTrigger> reload = std::make_shared<ReloadTrigger>();
   // Required. Open while the start takes its time, and still when it has
   // failed.
-  gateway::StartupProbes* probes = nullptr;
+  http_frontend::StartupProbes* probes = nullptr;
 };
 
 class Node {

@@ -52,7 +52,7 @@ std::string NodeFrontEnds::AddressFromHere() const {
 }
 
 void NodeFrontEnds::MakeGateway() {
-  gateway::GatewayOptions options;
+  http_frontend::GatewayOptions options;
   options.server = AddressFromHere();
   options.security.mode = "off";  // whatever the environment says
   if (credentials_.access->tls() != nullptr) {
@@ -68,7 +68,7 @@ void NodeFrontEnds::MakeGateway() {
   if (settings_.http_name != "auto") {
     options.names = absl::StrSplit(settings_.http_name, ',');
   }
-  gateway::GatewayParts parts;
+  http_frontend::GatewayParts parts;
   parts.access = credentials_.access;
   parts.dispatcher = rpc_->dispatcher();
   parts.map = [this] { return maps_.Get(); };
@@ -76,7 +76,8 @@ void NodeFrontEnds::MakeGateway() {
     return host_->neighbors().IsThere(id);
   };
   parts.health = replication_->readiness_sources();
-  gateway_ = std::make_unique<gateway::Gateway>(options, std::move(parts));
+  gateway_ =
+      std::make_unique<http_frontend::Gateway>(options, std::move(parts));
 }
 
 std::vector<PeerConnectionStats> NodeFrontEnds::PeerStats() const {

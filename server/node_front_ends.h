@@ -57,7 +57,7 @@ class NodeFrontEnds {
 
   const std::shared_ptr<RedisCounts> redis_counts_ =
       std::make_shared<RedisCounts>();
-  std::unique_ptr<gateway::Gateway> gateway_;
+  std::unique_ptr<http_frontend::Gateway> gateway_;
   std::unique_ptr<MetricsServer> metrics_;
   std::unique_ptr<http::Server> http_;      // null: its port was not to be had
   std::unique_ptr<redis::FrontEnd> redis_;  // null: off

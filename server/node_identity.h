@@ -70,7 +70,7 @@ class NodeIdentity {
 
   const NodeConfig& config_;
   const Settings& settings_;
-  gateway::StartupProbes* const probes_;
+  http_frontend::StartupProbes* const probes_;
   MapHolder maps_;
   std::shared_ptr<Access> access_ = std::make_shared<Access>();
   Credentials credentials_;

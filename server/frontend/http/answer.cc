@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 struct FailureKind {
@@ -139,4 +139,4 @@ http::Response Failure(const kv::Result& result) {
   return http::Error(kind.status, kind.word, result.message, kind.next);
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

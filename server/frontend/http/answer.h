@@ -10,7 +10,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // Bytes that are no text are replaced: who must not lose them gives them as
 // ValueJson().
@@ -42,6 +42,6 @@ http::Response ValueTooLong(size_t bytes);
 absl::string_view FailureWord(kv::Code code);
 http::Response Failure(const kv::Result& result);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_ANSWER_H_

@@ -6,7 +6,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 extern const absl::string_view kSchemas;  // schemas.json
 
@@ -19,6 +19,6 @@ struct ConsoleFile {
 // The files in console/.
 absl::Span<const ConsoleFile> ConsoleFiles();
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_ASSETS_H_

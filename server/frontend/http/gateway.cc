@@ -7,7 +7,7 @@
 #include "server/frontend/http/host_names.h"
 #include "server/frontend/http/routes.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 GuardRules Rules(const GatewayOptions& options, const GatewayParts& parts) {
@@ -109,4 +109,4 @@ void Gateway::Stop() {
   services_->checks.Stop();
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

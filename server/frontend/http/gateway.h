@@ -20,7 +20,7 @@
 #include "server/os/listen_address.h"
 #include "server/request/dispatcher.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 struct GatewayOptions {
   // host:port at which the admin routes reach this server.
@@ -62,6 +62,6 @@ class Gateway {
   const std::unique_ptr<Services> services_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_GATEWAY_H_

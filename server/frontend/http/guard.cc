@@ -15,7 +15,7 @@
 #include "server/http/error.h"
 #include "server/os/local_address.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // "Db1.example.com.:8080" and "[::1]:8080" without port, brackets and dot.
@@ -182,4 +182,4 @@ std::optional<http::Response> Guard::JudgeByHost(const http::Request& request,
   return std::nullopt;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

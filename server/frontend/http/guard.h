@@ -16,7 +16,7 @@
 #include "server/http/message.h"
 #include "server/os/listen_address.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 struct GuardRules {
   // Take writes of other hosts.
@@ -77,6 +77,6 @@ class Guard {
 void NoteAnswer(const server::Access& access, const http::Request& request,
                 absl::string_view detail, const http::Response& response);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_GUARD_H_

@@ -6,7 +6,7 @@
 #include "absl/strings/str_join.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 std::vector<std::string> WhyNotAlive(const server::Condition& condition) {
   server::Condition disk = condition;
@@ -45,4 +45,4 @@ void GiveReadiness(const server::ReadinessSources& sources,
   });
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -12,7 +12,7 @@
 #include "server/metrics/condition.h"
 #include "server/metrics/readiness.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // What another start may mend: the process answers, and its disk writes. Never
 // asks other servers: a cluster without a majority would be restarted for it.
@@ -26,6 +26,6 @@ void GiveReadiness(const server::ReadinessSources& sources,
                    const std::shared_ptr<http::Worker>& worker,
                    http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_HEALTH_H_

@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 using Words = std::vector<std::string>;
@@ -62,4 +62,4 @@ std::vector<std::string> HostNamesFrom(absl::string_view host_name,
   return {names.begin(), names.end()};
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -7,7 +7,7 @@
 
 #include "absl/strings/string_view.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // "db1" for "db1.example.com".
 inline absl::string_view ShortHostName(absl::string_view name) {
@@ -23,6 +23,6 @@ std::vector<std::string> HostNamesFrom(absl::string_view host_name,
                                        absl::string_view hosts,
                                        absl::string_view resolv_conf);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_HOST_NAMES_H_

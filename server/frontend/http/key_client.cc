@@ -8,7 +8,7 @@
 #include "server/http/exceptions.h"
 #include "server/request/watch_opener.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 class WaitingRoute final : public server::ForwardedCaller {
@@ -81,4 +81,4 @@ std::optional<http::Response> KeyClient::Deny(
   return Failure(*rejection);
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

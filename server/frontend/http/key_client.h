@@ -17,7 +17,7 @@
 #include "server/request/dispatcher.h"
 #include "server/request/range_run.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 class KeyClient {
  public:
@@ -47,6 +47,6 @@ class KeyClient {
   std::shared_ptr<server::Sender> sender_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_KEY_CLIENT_H_

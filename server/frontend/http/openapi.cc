@@ -9,7 +9,7 @@
 #include "server/frontend/http/assets.h"
 #include "server/frontend/http/keys/actions.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr char kApiDescription[] =
@@ -189,4 +189,4 @@ std::string OpenApiText(const std::vector<Route>& routes) {
   return api.dump(2) + "\n";
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

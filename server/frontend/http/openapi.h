@@ -7,10 +7,10 @@
 
 #include "server/frontend/http/route.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 std::string OpenApiText(const std::vector<Route>& routes);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_OPENAPI_H_

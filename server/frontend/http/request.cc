@@ -15,7 +15,7 @@
 #include "kv/text/operation_json.h"
 #include "kv/text/units.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 absl::Status Wrong(absl::string_view what) {
@@ -201,4 +201,4 @@ absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position) {
   return absl::OkStatus();
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

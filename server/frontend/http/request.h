@@ -17,7 +17,7 @@
 #include "kv/text/json_fields.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 using Json = nlohmann::ordered_json;
 
@@ -114,6 +114,6 @@ std::string CursorWord(const kv::ScanRequest& position);
 // Sets only `slot` and `from`.
 absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_REQUEST_H_

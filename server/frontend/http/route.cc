@@ -7,7 +7,7 @@
 #include "absl/strings/str_split.h"
 #include "server/frontend/http/answer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 absl::StatusOr<Parameters> ParseQuery(const Route& route,
@@ -41,4 +41,4 @@ void Route::Run(http::Request request, http::Reply reply) const {
   handler({std::move(request), *std::move(given), tail_at}, std::move(reply));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -13,7 +13,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 struct RouteResponse {
   int status;
@@ -58,6 +58,6 @@ inline constexpr Parameter kTtlHeader = {.name = "KV739-TTL",
                                          .description = "Instead of ttl",
                                          .in = Parameter::In::kHeader};
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ROUTE_H_

@@ -24,7 +24,7 @@
 #include "server/frontend/http/openapi.h"
 #include "server/frontend/http/watch/watch.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 using Access = Guard::Access;
@@ -738,4 +738,4 @@ std::vector<Route> ConsoleRoutes() {
   return routes;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -15,7 +15,7 @@
 #include "server/frontend/http/route.h"
 #include "server/http/worker.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 struct Services {
   Services(const GatewayOptions& options, GatewayParts server_parts);
@@ -41,6 +41,6 @@ std::vector<Route> ApiRoutes(Services* services,
 // The console's files, which /openapi.json does not describe.
 std::vector<Route> ConsoleRoutes();
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ROUTES_H_

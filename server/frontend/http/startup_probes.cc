@@ -7,7 +7,7 @@
 #include "server/frontend/http/health.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 void StartupProbes::Open(const std::vector<Port>& ports,
                          const server::Access& access) {
@@ -66,4 +66,4 @@ http::Response StartupProbes::NotReady() const {
                      "retry later, or use another server");
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

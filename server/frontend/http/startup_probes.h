@@ -15,7 +15,7 @@
 #include "server/auth/access.h"
 #include "server/http/server.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 class StartupProbes {
  public:
@@ -43,6 +43,6 @@ class StartupProbes {
   std::vector<std::unique_ptr<http::Server>> servers_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_GATEWAY_STARTUP_PROBES_H_

@@ -15,7 +15,7 @@
 #include "server/http/error.h"
 #include "server/http/exceptions.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // With the wait in the queue; shorter than http::Limits::answer_time.
@@ -186,4 +186,4 @@ void AdminCalls::Stop() {
   thread.reset();
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -16,7 +16,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 class AdminCalls {
  public:
@@ -53,6 +53,6 @@ class AdminCalls {
   bool stopped_ = false;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_ADMIN_CALLS_H_

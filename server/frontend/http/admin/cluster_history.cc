@@ -12,7 +12,7 @@
 #include "server/http/error.h"
 #include "server/http/exceptions.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr int64_t kHistoryIntervalMs = HistoryTable::kIntervalMs;
@@ -104,4 +104,4 @@ http::Response ClusterHistory::Respond(const HistoryTable::Query& query) const {
        {"points", table_.Points(query, refreshed_ms_, shift_ms)}});
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -14,7 +14,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // A caller that was away for more than an hour gets the hour.
 inline constexpr size_t kMostHistorySeconds = 1'000'000'000;
@@ -46,6 +46,6 @@ class ClusterHistory {
   SharedQuestion question_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_CLUSTER_HISTORY_H_

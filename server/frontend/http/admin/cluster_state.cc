@@ -13,7 +13,7 @@
 #include "server/http/exceptions.h"
 #include "server/os/usable_memory.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 using admin::kPerServer;
@@ -241,4 +241,4 @@ http::Response ClusterState::AskStatus(admin::ClusterClient* client) {
   return response;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -24,7 +24,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // {"cluster_id", "epoch", "servers", "groups", "slots"}; slots as [first, last,
 // group].
@@ -104,6 +104,6 @@ class ClusterState {
   std::map<Report, SharedQuestion> questions_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_CLUSTER_STATE_H_

@@ -7,7 +7,7 @@
 
 #include "kv/base/types.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr int64_t kCellMs = HistoryTable::kIntervalMs;
@@ -191,4 +191,4 @@ Json HistoryTable::Points(const Query& query, int64_t now_ms,
   return points;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -14,7 +14,7 @@
 #include "client/admin/cluster_client.h"
 #include "server/frontend/http/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // One server in one interval.
 struct HistoryCell {
@@ -66,6 +66,6 @@ class HistoryTable {
   std::map<std::string, Row> rows_;  // by server
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_HISTORY_TABLE_H_

@@ -11,7 +11,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 struct NamespaceNumber {
@@ -121,4 +121,4 @@ http::Reply SelectNamespaces(const RouteRequest& request, http::Reply reply) {
   };
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

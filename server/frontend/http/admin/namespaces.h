@@ -10,7 +10,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 http::Response NoSuchNamespace();
 
@@ -26,6 +26,6 @@ absl::StatusOr<v1::ChangeNamespaceRequest> ParseChangeNamespace(
 // not see.
 http::Reply SelectNamespaces(const RouteRequest& request, http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_ADMIN_NAMESPACES_H_

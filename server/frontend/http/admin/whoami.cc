@@ -9,7 +9,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // A token counts instead of a certificate, as on every other route.
@@ -59,4 +59,4 @@ http::Response WhoAmI(const server::Access& access,
   return JsonAnswer(json);
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -14,7 +14,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 std::string Stored(const Placement& placement) {
@@ -170,4 +170,4 @@ void OlderRoutes::Delete(const RouteRequest& request, http::Reply reply) const {
       std::move(reply));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

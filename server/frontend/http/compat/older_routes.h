@@ -12,7 +12,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 class OlderRoutes {
  public:
@@ -46,6 +46,6 @@ class OlderRoutes {
   const IsUp is_up_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_COMPAT_OLDER_ROUTES_H_

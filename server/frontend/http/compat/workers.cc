@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 bool HasMember(const kv::GroupInfo* group, raft::NodeId node) {
@@ -61,4 +61,4 @@ std::vector<bool> SlotsOf(const kv::ClusterMap& map, const Worker& worker) {
   return slots;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -11,7 +11,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_map.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 using IsUp = std::function<bool(raft::NodeId)>;
 
@@ -40,6 +40,6 @@ Placement PlacementOf(const kv::ClusterMap& map, absl::string_view key,
 // By slot: whether the server has it.
 std::vector<bool> SlotsOf(const kv::ClusterMap& map, const Worker& worker);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_COMPAT_WORKERS_H_

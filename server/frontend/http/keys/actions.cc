@@ -10,7 +10,7 @@
 #include "server/frontend/http/keys/keys.h"
 #include "server/frontend/http/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 http::Response AnswerAction(kv::Action action, const kv::Result& result) {
@@ -64,4 +64,4 @@ void RunAction(kv::Action action, const KeyClient& client,
            std::bind_front(AnswerAction, action), std::move(reply));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

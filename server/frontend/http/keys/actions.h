@@ -11,7 +11,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 std::vector<kv::Action> ActionsWithRoutes();
 Parameter ParameterOf(kv::Option option);  // one that has a number
@@ -20,6 +20,6 @@ Parameter ParameterOf(kv::Option option);  // one that has a number
 void RunAction(kv::Action action, const KeyClient& client,
                const RouteRequest& request, http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_ACTIONS_H_

@@ -4,7 +4,7 @@
 #include "kv/text/operation_json.h"
 #include "server/frontend/http/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 absl::StatusOr<std::vector<kv::Request>> ParseBatch(absl::string_view body) {
   const auto batch = ParseObject(body, {"operations"});
@@ -25,4 +25,4 @@ absl::StatusOr<std::vector<kv::Request>> ParseBatch(absl::string_view body) {
   return items;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -9,7 +9,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/request/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 inline constexpr size_t kMaxBatch = 1000;
 
@@ -17,6 +17,6 @@ inline constexpr size_t kMaxBatch = 1000;
 // too long fails only its own operation.
 absl::StatusOr<std::vector<kv::Request>> ParseBatch(absl::string_view body);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_BATCH_H_

@@ -12,7 +12,7 @@
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // Of all values that one response has; the others must be read separately.
@@ -189,4 +189,4 @@ void RunBatch(const KeyClient& client, std::vector<kv::Request> items,
       ->Advance();
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -15,13 +15,13 @@
 #include "server/http/memory_budget.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // Answers {"results": [...]}, in the order of `items`. The results are charged
 // to `memory` while they are collected.
 void RunBatch(const KeyClient& client, std::vector<kv::Request> items,
               std::shared_ptr<http::MemoryBudget> memory, http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_BATCH_RUN_H_

@@ -8,7 +8,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/keys/scan.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 void ReadElementPage(const KeyClient& client,
@@ -55,4 +55,4 @@ void GetElements(const KeyClient& client, const RouteRequest& request,
                   std::move(reply));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

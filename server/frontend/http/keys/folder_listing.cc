@@ -5,7 +5,7 @@
 #include "kv/base/key_prefix.h"
 #include "kv/base/types.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 absl::string_view FolderListing::FolderOf(absl::string_view key) const {
   const size_t at = delimiter_.empty() ? absl::string_view::npos
@@ -53,4 +53,4 @@ size_t FolderListing::bytes() const {
   return items_.size() * (kv::kMaxKeyBytes + kNodeBytes);
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

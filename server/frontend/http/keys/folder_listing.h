@@ -13,7 +13,7 @@
 #include "absl/strings/string_view.h"
 #include "kv/request/scan_page.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 class FolderListing {
  public:
@@ -55,6 +55,6 @@ class FolderListing {
   bool truncated_ = false;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_FOLDER_LISTING_H_

@@ -18,7 +18,7 @@
 #include "server/frontend/http/keys/scan.h"
 #include "server/frontend/http/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // A slow page costs about the same whatever its size, so these are full, and
@@ -205,4 +205,4 @@ void ListFolder(uint32_t feature_level, const KeyClient& client,
   scan->ReadRange(*std::move(range));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -12,11 +12,11 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 void ListFolder(uint32_t feature_level, const KeyClient& client,
                 const RouteRequest& request, http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_FOLDERS_H_

@@ -7,7 +7,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // It is made for the version that the key has, and retried when that changes.
@@ -93,4 +93,4 @@ void WriteKey(const KeyClient& client, const http::Request& request,
           kv::Result& result) mutable { reply(AnswerWrite(respond, result)); });
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

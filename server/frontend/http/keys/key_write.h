@@ -7,7 +7,7 @@
 #include "server/frontend/http/key_client.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // Makes the response to a write that was not rejected.
 using WriteResponse = absl::AnyInvocable<http::Response(kv::Result& result)>;
@@ -16,6 +16,6 @@ using WriteResponse = absl::AnyInvocable<http::Response(kv::Result& result)>;
 void WriteKey(const KeyClient& client, const http::Request& request,
               kv::Request write, WriteResponse respond, http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_KEY_WRITE_H_

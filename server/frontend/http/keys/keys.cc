@@ -12,7 +12,7 @@
 #include "server/frontend/http/keys/key_write.h"
 #include "server/frontend/http/request.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 absl::Status ReadConsistency(const Parameters& parameters, kv::Request* get) {
@@ -135,4 +135,4 @@ void DeleteKey(const KeyClient& client, const RouteRequest& request,
       std::move(reply));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -6,7 +6,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // The key in the path, and the options; not the value.
 absl::StatusOr<kv::Request> ParseKeyRequest(kv::Action action,
@@ -20,6 +20,6 @@ void PutKey(const KeyClient& client, const RouteRequest& request,
 void DeleteKey(const KeyClient& client, const RouteRequest& request,
                http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_KEYS_H_

@@ -10,7 +10,7 @@
 #include "server/frontend/http/keys/range_query.h"
 #include "server/frontend/http/keys/scan.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 http::Response AnswerRange(const kv::ScanPage& page, bool keys_only) {
@@ -103,4 +103,4 @@ void DeleteRange(const KeyClient& client, const RouteRequest& request,
   reply(StartRangeJob(client, ParseRangeDeletion(request)));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

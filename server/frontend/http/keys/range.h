@@ -6,7 +6,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 void GetRange(const KeyClient& client, const RouteRequest& request,
               http::Reply reply);
@@ -16,6 +16,6 @@ void CountRange(const KeyClient& client, const RouteRequest& request,
 void DeleteRange(const KeyClient& client, const RouteRequest& request,
                  http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_RANGE_H_

@@ -10,7 +10,7 @@
 #include "server/frontend/http/keys/range_query.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // Carries the outcome to the thread of HTTP. It may outlive the producer.
@@ -106,4 +106,4 @@ std::shared_ptr<http::Producer> MakeRangeJob(const KeyClient& client,
   return std::make_shared<RangeProducer>(client, std::move(task));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -9,11 +9,11 @@
 #include "server/http/producer.h"
 #include "server/request/range_run.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 std::shared_ptr<http::Producer> MakeRangeJob(const KeyClient& client,
                                              server::RangeTask task);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_RANGE_JOB_H_

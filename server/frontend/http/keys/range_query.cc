@@ -7,7 +7,7 @@
 #include "kv/request/range.h"
 #include "kv/text/value_json.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 server::RangeBounds BoundsOf(const Parameters& parameters) {
   return {parameters.Text("prefix"), parameters.Text("from"),
@@ -44,4 +44,4 @@ void AddRangeMethod(kv::RangeMethod method, Json* response) {
   if (kv::IsSlow(method)) (*response)["advice"] = kv::AdviceFor(method);
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -10,7 +10,7 @@
 #include "server/frontend/http/request.h"
 #include "server/request/range_bounds.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // Refers to the texts of `parameters`.
 server::RangeBounds BoundsOf(const Parameters& parameters);
@@ -23,6 +23,6 @@ void AddContinuation(bool more, const std::string& next_key, Json* response);
 // Adds `method`, `slow` and, if it is slow, `advice`.
 void AddRangeMethod(kv::RangeMethod method, Json* response);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_RANGE_QUERY_H_

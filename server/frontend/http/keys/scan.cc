@@ -10,7 +10,7 @@
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr size_t kMaxBytes = 1 << 20;
@@ -117,4 +117,4 @@ void Scan(const KeyClient& client, const RouteRequest& request,
   GivePage(client, std::move(page), request.response_memory, std::move(reply));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

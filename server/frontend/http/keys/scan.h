@@ -10,7 +10,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 inline constexpr size_t kDefaultPage = 100;
 inline constexpr size_t kLargestPage = 1000;
@@ -36,6 +36,6 @@ void GivePage(const KeyClient& client, PageRequest request,
 void Scan(const KeyClient& client, const RouteRequest& request,
           http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_SCAN_H_

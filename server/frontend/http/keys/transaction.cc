@@ -5,7 +5,7 @@
 #include "kv/text/transaction_json.h"
 #include "server/frontend/http/answer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 void RunTransaction(const KeyClient& client, const kv::Transaction& transaction,
                     http::Reply reply) {
@@ -21,4 +21,4 @@ void RunTransaction(const KeyClient& client, const kv::Transaction& transaction,
       KeyClient::Callback::kSlow);
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -6,12 +6,12 @@
 #include "server/frontend/http/key_client.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // Answers {"succeeded": ..., "results": [...]}.
 void RunTransaction(const KeyClient& client, const kv::Transaction& transaction,
                     http::Reply reply);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_KEYS_TRANSACTION_H_

@@ -8,7 +8,7 @@
 #include "kv/text/transaction_json.h"
 #include "server/frontend/http/answer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr size_t kEventCacheBytes = 12 << 20;
@@ -44,4 +44,4 @@ std::shared_ptr<http::SharedChunk> EncodeEvent(kv::WatchEvent event) {
   return json;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -10,13 +10,13 @@
 #include "kv/watch/watcher.h"
 #include "server/http/producer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 inline constexpr absl::string_view kEndOfEvent = "\n\n";
 
 // One line of JSON, followed by kEndOfEvent.
 std::shared_ptr<http::SharedChunk> EncodeEvent(kv::WatchEvent event);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_WATCH_EVENT_JSON_H_

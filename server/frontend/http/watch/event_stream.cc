@@ -11,7 +11,7 @@
 #include "server/frontend/http/watch/event_json.h"
 #include "server/frontend/http/watch/watch_source.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // Proxies close connections that are quiet for 30 or 60 s.
@@ -134,4 +134,4 @@ std::shared_ptr<http::Producer> MakeEventStream(WatchQuery query,
   return std::make_shared<EventStream>(std::move(query), std::move(execute));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -10,11 +10,11 @@
 #include "server/frontend/http/watch/watch_query.h"
 #include "server/http/producer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 std::shared_ptr<http::Producer> MakeEventStream(WatchQuery query,
                                                 kv::Watch::Execute execute);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_WATCH_EVENT_STREAM_H_

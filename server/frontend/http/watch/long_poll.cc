@@ -13,7 +13,7 @@
 #include "server/frontend/http/watch/watch_source.h"
 #include "server/http/error.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr absl::Duration kDefaultPollWait = absl::Seconds(30);
@@ -122,4 +122,4 @@ std::shared_ptr<http::Producer> MakeLongPoll(
                                     std::move(memory));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

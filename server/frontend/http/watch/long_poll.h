@@ -10,12 +10,12 @@
 #include "server/http/memory_budget.h"
 #include "server/http/producer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 std::shared_ptr<http::Producer> MakeLongPoll(
     WatchQuery query, kv::Watch::Execute execute,
     std::shared_ptr<http::MemoryBudget> memory);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_WATCH_LONG_POLL_H_

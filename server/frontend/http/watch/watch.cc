@@ -7,7 +7,7 @@
 #include "server/frontend/http/watch/long_poll.h"
 #include "server/frontend/http/watch/watch_query.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 void WatchKeys(const KeyClient& client, const RouteRequest& request,
                http::Reply reply) {
@@ -25,4 +25,4 @@ void WatchKeys(const KeyClient& client, const RouteRequest& request,
   reply(std::move(response));
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -6,7 +6,7 @@
 #include "absl/strings/match.h"
 #include "kv/text/units.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr absl::Duration kLongestWatchWait = absl::Minutes(10);
@@ -45,4 +45,4 @@ absl::StatusOr<WatchQuery> ParseWatchQuery(const RouteRequest& request) {
   return query;
 }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -12,7 +12,7 @@
 #include "server/frontend/http/request.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // The id of server-sent events during a listing, which has no cursor.
 inline constexpr absl::string_view kListingId = "listing";
@@ -26,6 +26,6 @@ struct WatchQuery {
 };
 absl::StatusOr<WatchQuery> ParseWatchQuery(const RouteRequest& request);
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_WATCH_WATCH_QUERY_H_

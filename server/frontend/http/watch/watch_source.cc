@@ -10,7 +10,7 @@
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 constexpr absl::Duration kShortestPoll = absl::Milliseconds(100);
@@ -102,4 +102,4 @@ absl::Status WatchSource::Open(kv::WatchOptions options,
 bool WatchSource::confirmed() const { return polls_->confirmed(); }
 bool WatchSource::joining() const { return polls_->joins > 0; }
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

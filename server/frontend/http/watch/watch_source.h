@@ -13,7 +13,7 @@
 #include "kv/watch/watch.h"
 #include "server/http/message.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 
 // For the first response of all groups, or a whole listing in a long poll.
 inline constexpr absl::Duration kWatchStartTime = absl::Seconds(15);
@@ -46,6 +46,6 @@ class WatchSource {
   std::shared_ptr<kv::Watch> watch_;
 };
 
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
 
 #endif  // KV739_SERVER_FRONTEND_HTTP_WATCH_WATCH_SOURCE_H_

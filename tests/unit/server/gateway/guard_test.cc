@@ -9,7 +9,7 @@
 
 #include "server/frontend/http/host_names.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 using Access = Guard::Access;
@@ -174,4 +174,4 @@ TEST_F(GuardTest, OtherHostsWriteOnlyIfTheyMay) {
 }
 
 }  // namespace
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

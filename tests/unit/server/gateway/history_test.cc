@@ -9,7 +9,7 @@
 
 #include "server/frontend/http/admin/history_table.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 // One of three voters of a group that has all slots and 300 keys.
@@ -160,4 +160,4 @@ TEST_F(HistoryTest, HasAPointAtOnceAndNeverMoreThanAnHour) {
 }
 
 }  // namespace
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

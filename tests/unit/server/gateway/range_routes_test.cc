@@ -20,7 +20,7 @@
 #include "server/http/producer.h"
 #include "tests/support/certificates.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
@@ -46,7 +46,7 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
 
   // The route of the table, which makes its own client.
   Route Row(const std::string& method, const std::string& path) {
-    for (const gateway::Route& row : ApiRoutes(&services_, {})) {
+    for (const http_frontend::Route& row : ApiRoutes(&services_, {})) {
       if (row.method != method || row.path != path) continue;
       return [row](const KeyClient&, const http::Request& request,
                    http::Reply reply) { row.Run(request, std::move(reply)); };
@@ -284,4 +284,4 @@ TEST_F(RangeRoutesTest, AFullNamespaceIsInsufficientStorage) {
 }
 
 }  // namespace
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

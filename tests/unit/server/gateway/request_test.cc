@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/text/operation_json.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 using ::testing::ElementsAre;
@@ -162,4 +162,4 @@ TEST(Body, IsAnObjectWithKnownFields) {
 }
 
 }  // namespace
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

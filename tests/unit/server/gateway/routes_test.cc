@@ -16,7 +16,7 @@
 #include "server/frontend/http/compat/workers.h"
 #include "server/frontend/http/openapi.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 using ::testing::ElementsAre;
@@ -156,4 +156,4 @@ TEST(Map, NamesTheOwnerOfEverySlot) {
 }
 
 }  // namespace
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend

@@ -13,7 +13,7 @@
 #include "server/request/watch_opener.h"
 #include "tests/support/certificates.h"
 
-namespace kv739::gateway {
+namespace kv739::http_frontend {
 namespace {
 
 class ServerWatchTest : public ::testing::Test, public server::CallForwarder {
@@ -195,4 +195,4 @@ TEST_F(ServerWatchTest, StreamsShareTheEncodingOfALargeEvent) {
 }
 
 }  // namespace
-}  // namespace kv739::gateway
+}  // namespace kv739::http_frontend
