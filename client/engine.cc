@@ -221,7 +221,7 @@ void Engine::AddAttempt(const OperationPtr& operation, NodeIndex node) {
   ++queue.alive;
   router_.health(node).OnRequest(operation->request.wait_ms == 0 ? now_
                                                                  : kNever);
-  Announce(node);
+  if (!queue.announced) Announce(node);
 }
 
 // Sends again, now or after a pause. `hop`: a leader was named.
@@ -542,7 +542,9 @@ std::optional<raft::GroupId> Engine::FirstGroup(NodeIndex node) {
 // ---- attempts ----
 
 Engine::NodeQueue& Engine::QueueOf(NodeIndex node) {
-  if (node >= queues_.size()) queues_.resize(node + 1);
+  if (node >= queues_.size()) [[unlikely]] {
+    queues_.resize(node + 1);
+  }
   return queues_[node];
 }
 

@@ -39,8 +39,8 @@ std::string Engine::WhyStranger(NodeIndex node) {
 }
 
 bool Engine::AvoidsStranger(const OperationPtr& operation, NodeIndex node) {
+  if (Admits(node) || IsVoting()) return false;
   const std::string why = WhyStranger(node);
-  if (why.empty()) return false;
   // Its name may lead to another server by now, which a new hello shows.
   Instant& recheck_at = QueueOf(node).recheck_at;
   if (now_ >= recheck_at && map_fetcher_.in_flight() != node) {
