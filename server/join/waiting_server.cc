@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "kv/directory/directory.h"
+#include "proto/grpc_tls.h"
 #include "raft/v1/raft.grpc.pb.h"
 #include "server/log/logging.h"
 #include "server/os/listen_address.h"
@@ -83,7 +84,8 @@ class Refusals : public grpc::CallbackGenericService {
   explicit Refusals(const Reason* reason) : reason_(reason) {}
 
   grpc::ServerGenericBidiReactor* CreateReactor(
-      grpc::GenericCallbackServerContext* /*context*/) override {
+      grpc::GenericCallbackServerContext* context) override {
+    context->AddTrailingMetadata(kNotStartedMetadata, "1");
     return new Refused(reason_->Refusal());
   }
 

@@ -74,8 +74,11 @@ void RemoteOwner::Answer(const BatchOutcome& outcome) {
   Settle();
 }
 
-void RemoteOwner::Reject(kv::Code code, std::string message) {
-  Deliver(request_.Rejection(code, std::move(message)));
+void RemoteOwner::Reject(kv::Code code, std::string message,
+                         kv::Subcode subcode) {
+  kv::Result rejection = request_.Rejection(code, std::move(message));
+  rejection.subcode = subcode;
+  Deliver(std::move(rejection));
   Settle();
 }
 

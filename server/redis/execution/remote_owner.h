@@ -83,7 +83,8 @@ class RemoteOwner final : public JobOwner {
   // Each of these ends the request, and only the first counts.
   void Answer(const BatchOutcome& outcome);
   // Any other code than kUnknown says that this attempt had no effect.
-  void Reject(kv::Code code, std::string message);
+  void Reject(kv::Code code, std::string message,
+              kv::Subcode subcode = kv::Subcode::kNone);
   // It has had no effect, and its session may know more.
   void Settle();
 

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "client/api/errors.h"
 #include "client/api/requests.h"
 #include "client/api/results.h"
 #include "kv/request/transaction.h"
@@ -145,5 +146,7 @@ int Submit(kv739_client* /*handle*/, kv::Request /*request*/,
            int /*timeout_ms*/, kv739_callback /*done*/, void* /*context*/) {
   return KV739_E_INVALID;
 }
+
+kv::Code LastReason() { return kv::Code::kOk; }
 
 }  // namespace kv739::client
