@@ -374,8 +374,9 @@ void ServerLink::Connect(const ConnectionPtr& connection) {
   resolver_->Resolve(
       address_,
       [this, connection](absl::StatusOr<AddressResolver::Addresses> addresses) {
+        std::string why(addresses.status().message());
         if (addresses.ok()) connection->addresses = *std::move(addresses);
-        TryNext(connection.get(), std::string(addresses.status().message()));
+        TryNext(connection.get(), std::move(why));
       });
 }
 
