@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/directory/directory.h"
 #include "server/base/identity_file.h"
 #include "server/membership/map_file.h"
 #include "server/os/exit_code.h"

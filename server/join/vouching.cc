@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/directory/directory.h"
 
 namespace kv739::server {
 namespace {
