@@ -3,8 +3,8 @@
 
 readonly FIRST_RELEASE=e6fc709
 # CI checks the C and C++ files that have changed since this commit. Move it only to a
-# commit on which `./run lint --all` has passed.
-readonly LINT_BASELINE=ba6e3314
+# commit on which `./run lint` has passed. `./run deep` checks all files.
+readonly LINT_BASELINE=4db6e9fb
 
 # check_sources tidy|gcc FILE...
 check_sources() {
