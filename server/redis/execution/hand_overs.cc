@@ -50,6 +50,7 @@ class HandOvers::Settlement final : public LocalOwner {
     }
   }
   bool IsFull() const override { return false; }
+  void TakeBack(Job /*job*/) override {}
 
  private:
   HandOvers& owner_;

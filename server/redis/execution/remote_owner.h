@@ -79,6 +79,7 @@ class RemoteOwner final : public JobOwner {
   void OnFailure(absl::Span<const Job> jobs, size_t tried,
                  const kv::Result& failure) override;
   bool IsFull() const override { return ended_; }
+  void TakeBack(Job /*job*/) override {}
 
   // Each of these ends the request, and only the first counts.
   void Answer(const BatchOutcome& outcome);

@@ -53,7 +53,7 @@ class JobOwner {
                          const kv::Result& failure) = 0;
   // While true, the jobs that have not run are handed back, in their order.
   virtual bool IsFull() const = 0;
-  virtual void TakeBack(Job /*job*/) {}
+  virtual void TakeBack(Job job) = 0;
   // After one or more of the calls above. It may submit jobs.
   virtual void OnProgress() {}
 };
