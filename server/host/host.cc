@@ -88,7 +88,7 @@ class Host::Impl final : public Host {
               Submit(std::move(operations));
             },
             options.planner.tick_ms, options.full_mesh_servers,
-            options.all_starting),
+            options.vouched),
         reports_(options.self, parts_, &directory_),
         flusher_(parts.engine, OrBackground(parts.flush_background), gate_),
         store_(parts.engine, parts.clock,

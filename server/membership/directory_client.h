@@ -47,13 +47,13 @@ class DirectoryClient {
   // All must outlive it.
   DirectoryClient(raft::NodeId self, MapHolder* maps, Transport* transport,
                   Clock* clock, Submit submit, uint64_t tick_ms = 20,
-                  size_t full_mesh_servers = SIZE_MAX, bool all_starting = true)
+                  size_t full_mesh_servers = SIZE_MAX, bool vouched = true)
       : self_(self),
         maps_(maps),
         transport_(transport),
         clock_(clock),
         submit_(std::move(submit)),
-        neighbors_({self, full_mesh_servers, tick_ms, all_starting}, maps,
+        neighbors_({self, full_mesh_servers, tick_ms, vouched}, maps,
                    transport),
         levels_(self, transport),
         waits_(tick_ms) {}

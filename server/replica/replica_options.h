@@ -52,9 +52,8 @@ struct HostOptions {
   int loops = 1;
   // In a larger cluster, servers connect only to their neighbors.
   size_t full_mesh_servers = kv::kMostServersOfFullMesh;
-  // All servers of a new cluster are starting, so its feature level will rise
-  // soon.
-  bool all_starting = true;
+  // This server knows the incarnations of the cluster's first start.
+  bool vouched = true;
   // Requests and messages that may wait in one loop's inbox; beyond it
   // requests are answered kOverloaded and messages dropped.
   uint64_t max_inbox_events = 65536;

@@ -256,7 +256,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   if (!p.zones.empty()) options.zone = p.zones[index()];
   options.loops = p.servers >= 10 ? 2 : 1;
   options.full_mesh_servers = FullMeshServers();
-  options.all_starting = !directory().Vouched().empty();
+  options.vouched = !directory().Vouched().empty();
   options.take_redis_batch = [this](server::Operation* batch) {
     return std::ranges::any_of(world_->workloads(), [&](const auto& workload) {
       return workload->TakeRedisBatch(this, batch);

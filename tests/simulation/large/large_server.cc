@@ -159,7 +159,7 @@ void LargeCluster::Server::Serve(const server::StartDecision& decision) {
   server::HostOptions options = server::MakeHostOptions({}, info_.id);
   options.loops = 1;
   options.zone = info_.zone;
-  options.all_starting = !directory_.Vouched().empty();
+  options.vouched = !directory_.Vouched().empty();
   server::HostParts parts;
   parts.engine = engine_.get();
   parts.log = log_.get();
