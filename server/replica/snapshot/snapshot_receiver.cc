@@ -253,13 +253,11 @@ void SnapshotReceiver::Ended(uint64_t stream, const absl::Status& status,
     no_space_ = std::string(status.message());
     // Only a newer one can be smaller, and the sender then drops this one.
     wanted_.position = {};
-    if (!context_->space->FitsInstead(group_, incoming_->total_bytes.load())) {
-      blocked_since_.reset();
-    } else if (!blocked_since_) {
-      blocked_since_ = now;
-    }
+    const bool fits_instead =
+        context_->space->FitsInstead(group_, incoming_->total_bytes.load());
+    if (fits_instead && !blocked_since_) blocked_since_ = now;
     blocked_by_old_copy_ =
-        blocked_since_ && now - *blocked_since_ >= kOldCopyPatienceNanos;
+        fits_instead && now - *blocked_since_ >= kOldCopyPatienceNanos;
   }
   const bool moved = incoming_->moves.load() != moves_;
   LogInfo(EventType::kSnapshot, group_,
@@ -320,7 +318,6 @@ void SnapshotReceiver::Discard() {
 }
 
 void SnapshotReceiver::Drop() {
-  blocked_since_.reset();
   blocked_by_old_copy_ = false;
   if (state_ == State::kIdle) return;
   if (sink_ != nullptr) context_->fetcher->Cancel(sink_.get());
@@ -341,6 +338,7 @@ void SnapshotReceiver::Retry(uint64_t now) {
 void SnapshotReceiver::Done(uint64_t now) {
   ++counts_.done;
   counts_.nanos += now - begun_at_;
+  blocked_since_.reset();
   Drop();
 }
 

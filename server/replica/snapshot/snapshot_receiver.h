@@ -117,9 +117,14 @@ class SnapshotReceiver {
   void Done(uint64_t now);
 
   State state() const { return state_; }
-  // The snapshot has been offered for kOldCopyPatienceNanos, and fits on the
-  // disk only in place of the old copy.
+  // The snapshot fits on the disk only in place of the old copy, and one first
+  // did so kOldCopyPatienceNanos ago. A few applied entries do not restart that
+  // time, because a follower at its floor would creep behind for minutes.
   bool blocked_by_old_copy() const { return blocked_by_old_copy_; }
+  // It restarts when the replica needs no snapshot and the disk is not full.
+  void OnDiskHasRoom() {
+    if (state_ == State::kIdle) blocked_since_.reset();
+  }
   // All of it is here, and it is time to put it in place.
   bool ready(uint64_t now) const {
     return state_ == State::kComplete && now >= resume_at_;

@@ -1025,8 +1025,9 @@ TEST(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
   EXPECT_EQ(StatsOf(cluster, node).received.bytes, 0u);
   EXPECT_TRUE(cluster.lost_logs(node).empty());
 
-  free = 100'000;
+  // The wait does not restart although the snapshot never fits for all of it.
   for (int i = 0; i < 2 * patience && cluster.lost_logs(node).empty(); ++i) {
+    free = i / (patience * 3 / 8) % 2 == 0 ? 100'000 : 5'000;
     cluster.Tick();
   }
   ASSERT_EQ(cluster.lost_logs(node).size(), 1u);
@@ -1034,7 +1035,7 @@ TEST(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
   cluster.Tick(10);
   EXPECT_NE(StatsOf(cluster, node).fault, "");
 
-  free += 100'000;  // of the old copy
+  free = 200'000;  // with that of the old copy
   cluster.Tick(patience);
   EXPECT_EQ(StatsOf(cluster, node).fault, "");
   EXPECT_EQ(cluster.Hash(node, kGroup).hash,
