@@ -213,7 +213,7 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
              EncodeOperations(batch, Now(), connection->writer.payload()->own(),
                               connection->server_level));
   }
-  if (!sent) return false;  // whoever sends the rest goes on
+  if (!sent) return false;  // SendRest() continues
   const std::lock_guard lock(mutex_);
   connection->writing = false;
   return std::exchange(connection->more, false) || took_any;

@@ -63,7 +63,7 @@ struct Batch {
   }
 
   std::vector<Job> jobs;
-  size_t count;  // the next attempt runs so many of them
+  size_t count;  // the number of jobs in the next attempt
   bool halved = false;
   bool may_defer = true;
   std::vector<std::string> first_read;  // keys that it is known to need

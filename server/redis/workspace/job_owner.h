@@ -1,4 +1,4 @@
-// Whoever has submitted jobs and waits for their replies: a connection of this
+// An owner submits jobs and waits for their replies. It is a connection of this
 // server, or another server.
 //
 // Threads: the listener's.

@@ -44,7 +44,7 @@ class LargeCluster {
   // not have served before.
   void Restart(int number, bool new_disk, bool new_cluster = false);
   void IsolateServer(int number, bool isolated);
-  // Calls `event` once, just after the server has replied to so many inquiries.
+  // Calls `event` once, just after the given number of replies to inquiries.
   void AfterReplies(int number, int replies, std::function<void()> event);
 
   // One more server asks to join.
