@@ -64,6 +64,9 @@ class SmallServers(fixture.Cluster):
         disks = [os.statvfs(self.disk(address)) for address in self.addresses]
         return min(disk.f_bavail * disk.f_frsize for disk in disks) >> 20
 
+    def ballast_bytes(self):
+        return min((self.data(address) / "db/ballast").stat().st_size for address in self.addresses)
+
     def leave_free(self, mib):
         """As another program, takes the rest of each disk."""
         for address in self.addresses:

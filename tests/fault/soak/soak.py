@@ -32,6 +32,7 @@ class Soak:
         self.cluster = cluster
         self.least_free_mib = DISK_MIB
         self.peak_mib = 0
+        self.ran_out = False
         self.latencies = multiprocessing.RawArray("l", 30_000)
         self.successes = {one: multiprocessing.RawValue("l") for one in workloads.ROUNDS}
         config = str(cluster.config)
@@ -52,6 +53,8 @@ class Soak:
                 self.least_free_mib = free
                 if free < REPORTED_FREE_MIB:
                     print(self.cluster.describe_disks(), flush=True)
+            # A compaction may use all the free space, but not the ballast.
+            self.ran_out |= free == 0 and self.cluster.ballast_bytes() == 0
             self.peak_mib = max(self.peak_mib, self.cluster.memory_mib())
             return condition()
         fixture.wait_for(what, checked, timeout_s)
@@ -123,7 +126,7 @@ def main():
                   f"p99 {soak.latency_ms(0.99)} ms, slowest {soak.latency_ms(1)} ms", flush=True)
         backup.check_running()
         check(soak.peak_mib <= MEMORY_MIB, "a server has exceeded its memory limit")
-        check(soak.least_free_mib > 0, "a server has used up its reserve")
+        check(not soak.ran_out, "a server has used up its reserve")
         check(soak.latency_ms(0.99) <= MAX_P99_MS, "small gets are too slow")
 
 
