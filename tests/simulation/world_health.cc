@@ -107,6 +107,7 @@ void Health::CheckHandedOver(const SimServer& server) {
 }
 
 void Health::OnObstacle(const SimServer& server) {
+  handed_over_.insert(server.index());
   if (!Alone() && world_->profile().faults.any()) return;
   if (obstacles_.contains(server.index())) return;
   world_->checks().Fail(absl::StrCat("P44 server ", server.index(),

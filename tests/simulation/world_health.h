@@ -35,6 +35,8 @@ class Health {
   // Within a step of the server.
   void CheckCounting(SimServer* server, Commits* commits);
   void OnObstacle(const SimServer& server);
+  // Then balancing leaves the server out for longer than a run lasts.
+  bool HasHandedOver(int index) const { return handed_over_.contains(index); }
 
  private:
   // No other kind of fault is in this world.
@@ -48,6 +50,7 @@ class Health {
   World* const world_;
   sim::SimRandom random_;
   std::set<int> obstacles_;  // all that there have been
+  std::set<int> handed_over_;
   bool obstructing_ = false;
 };
 

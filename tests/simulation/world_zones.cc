@@ -117,7 +117,8 @@ bool Zones::CanBeSpread(const kv::ClusterMap& map) const {
 std::string Zones::MisplacedLeader(const kv::ClusterMap& map) const {
   for (const kv::GroupInfo& group : map.groups) {
     const bool possible = absl::c_any_of(group.members, [&](raft::NodeId node) {
-      return TrueZone(node) == map.leader_zone && !ServerOf(node).gone();
+      return TrueZone(node) == map.leader_zone && !ServerOf(node).gone() &&
+             !world_->health().HasHandedOver(ServerOf(node).index());
     });
     const SimServer* leader = world_->LeaderOf(group.id);
     if (possible &&
