@@ -152,16 +152,20 @@ void NodeFrontEnds::StartHttp() {
 }
 
 absl::Status NodeFrontEnds::StartRedis() {
-  auto started =
-      redis::FrontEnd::Start({&settings_,
-                              &config_.membership.cluster,
-                              self_.address,
-                              self_.http_port,
-                              {identity_->bind(), config_.also_listen},
-                              rpc_->dispatcher(),
-                              redis_counts_,
-                              [this] { return maps_.Get(); },
-                              replication_->redis_batches()});
+  auto started = redis::FrontEnd::Start(
+      {&settings_,
+       &config_.membership.cluster,
+       self_.address,
+       self_.http_port,
+       {identity_->bind(), config_.also_listen},
+       rpc_->dispatcher(),
+       redis_counts_,
+       [this] { return maps_.Get(); },
+       replication_->redis_batches(),
+       std::bind_front(&Host::ReadReplica, replication_->host()),
+       [this](raft::GroupId group) {
+         return replication_->host()->LeaderOf(group) == self_.id;
+       }});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
   if (redis_ != nullptr && redis_->reachable())

@@ -94,19 +94,10 @@ class Reader {
   }
 
   bool Varint(uint64_t* out) {
-    uint64_t value = 0;
-    const size_t most = std::min(kMaxVarintBytes, rest_.size());
-    for (size_t i = 0; i < most; ++i) {
-      const uint64_t byte = static_cast<uint8_t>(rest_[i]);
-      value |= (byte & 0x7f) << (7 * i);
-      if (byte & 0x80) continue;
-      if (i == kMaxVarintBytes - 1 && byte > 1) return false;  // over 64 bits
-      if (byte == 0 && i > 0) return false;  // not the shortest form
-      rest_.remove_prefix(i + 1);
-      *out = value;
-      return true;
-    }
-    return false;
+    if (rest_.empty() || (rest_[0] & 0x80) != 0) return LongVarint(out);
+    *out = static_cast<uint8_t>(rest_[0]);
+    rest_.remove_prefix(1);
+    return true;
   }
 
   // A varint length and as many bytes; a view into what is read.
@@ -166,6 +157,22 @@ class Reader {
   bool done() const { return rest_.empty(); }
 
  private:
+  bool LongVarint(uint64_t* out) {
+    uint64_t value = 0;
+    const size_t most = std::min(kMaxVarintBytes, rest_.size());
+    for (size_t i = 0; i < most; ++i) {
+      const uint64_t byte = static_cast<uint8_t>(rest_[i]);
+      value |= (byte & 0x7f) << (7 * i);
+      if (byte & 0x80) continue;
+      if (i == kMaxVarintBytes - 1 && byte > 1) return false;  // over 64 bits
+      if (byte == 0) return false;  // not the shortest form
+      rest_.remove_prefix(i + 1);
+      *out = value;
+      return true;
+    }
+    return false;
+  }
+
   template <typename T>
   bool Fixed(T* out) {
     if (rest_.size() < sizeof(T)) return false;

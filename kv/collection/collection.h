@@ -24,6 +24,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/page_key.h"
+#include "kv/collection/node.h"
 #include "kv/collection/root.h"
 #include "kv/request/request.h"
 
@@ -34,7 +35,7 @@ inline constexpr size_t kPageBytes = 2048;
 class PageSource {
  public:
   // Null if the page is not at hand, which asks for it. Empty if it does not
-  // exist. The bytes stay valid.
+  // exist. The bytes stay valid and unchanged while the collection is used.
   virtual const std::string* FindPage(const std::string& key) = 0;
   // True if the pages that were asked for are now at hand.
   virtual bool AwaitPages() { return false; }
@@ -83,7 +84,8 @@ class Collection {
   std::string OrderAt(uint64_t rank, Tree tree = kMain);
 
   // The caller keeps the elements in order. `data` has at most kMaxValueBytes.
-  void Insert(Tree tree, uint64_t rank, std::string order, std::string data);
+  void Insert(Tree tree, uint64_t rank, absl::string_view order,
+              std::string data);
   void Replace(uint64_t rank, std::string data);
   void Erase(Tree tree, uint64_t rank, uint64_t count = 1);
   // How many elements at the start of `span` can be erased with about 16 MiB of
@@ -107,37 +109,18 @@ class Collection {
   size_t written_bytes() const { return written_bytes_; }
 
  private:
-  // In a leaf, an element; `count` is the size of data that has a `page`.
-  // Otherwise a child, with its first order and the number of its elements.
-  struct Entry {
-    std::string order;
-    std::string data;
-    uint64_t page = 0;
-    uint64_t count = 0;
-    static auto Fields(auto& self) {
-      return std::tie(self.order, self.data, self.page, self.count);
-    }
-  };
-  struct Node {
-    uint8_t level = 0;  // 0: a leaf
-    std::vector<Entry> entries;
-    static auto Fields(auto& self) {
-      return std::tie(self.level, self.entries);
-    }
-    uint64_t Count() const;
-    size_t Bytes() const;
-    bool IsValid() const;
-  };
+  using Node = TreeNode;
+  using Entry = Node::Entry;
+  // The trees follow it, after their number.
   struct Root {
     RootHeader header;
     uint64_t seed = 0;  // of the hashes of members
     uint64_t last_page = 0;
     uint64_t element_bytes = 0;
     std::string last_id;
-    std::vector<Node> trees;
     static auto Fields(auto& self) {
       return std::tie(self.header, self.seed, self.last_page,
-                      self.element_bytes, self.last_id, self.trees);
+                      self.element_bytes, self.last_id);
     }
   };
   // A leaf and the ranks that it covers; without a leaf, a missing subtree.
@@ -153,26 +136,25 @@ class Collection {
   std::string KeyOf(uint64_t page) const;
   size_t BytesToDeletePage() const;
   const std::string* ReadPage(uint64_t page, bool waits);
-  const std::string* ReadData(const Entry& element, bool waits);
-  // A leaf that is not cached goes to `scratch`, unless that is null.
-  Node* ReadChild(const Node& parent, size_t n, bool waits = true,
-                  Node* scratch = nullptr);
+  std::optional<absl::string_view> ReadData(const Entry& element, bool waits);
+  Node* ReadChild(const Node& parent, size_t n, bool waits = true);
   uint64_t NewPage();
   uint64_t AddNode(Node node);
   void NoteWrite(uint64_t page, size_t bytes);
   void FreePage(uint64_t page);
-  void StoreData(std::string data, Entry* element);
-  void DropData(const Entry& element);
+  void InsertElement(Node& leaf, size_t at, absl::string_view order,
+                     std::string data);
+  void EraseElements(Node& leaf, size_t at, size_t count);
   void Damaged(absl::string_view what);
 
   // In collection_reads.cc.
   uint64_t Bound(Tree tree, absl::string_view order, bool upper);
-  Leaf Locate(Tree tree, uint64_t rank, bool waits, Node* scratch);
+  Leaf Locate(Tree tree, uint64_t rank, bool waits);
   void Prefetch(Span span, size_t bytes);
   void ReadAhead(const Span& rest);
 
   // In collection_edits.cc. False if a page is missing.
-  using LeafEdit = absl::FunctionRef<void(std::vector<Entry>& leaf, size_t at)>;
+  using LeafEdit = absl::FunctionRef<void(Node& leaf, size_t at)>;
   bool Edit(Tree tree, uint64_t rank, Edge edge, LeafEdit edit);
   bool EditBelow(Node& node, uint64_t rank, Edge edge, LeafEdit edit);
   bool IsOverfull(const Node& node) const;
@@ -184,6 +166,7 @@ class Collection {
   const size_t page_bytes_;
   uint64_t new_id_;
   Root root_;
+  std::vector<Node> trees_;
   uint64_t stored_pages_ = 0;  // higher numbers are new
 
   absl::node_hash_map<uint64_t, Node> nodes_;

@@ -1,18 +1,16 @@
 // Changing the elements of a collection, and keeping its trees balanced.
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/collection/collection.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
 
-void Collection::Insert(Tree tree, uint64_t rank, std::string order,
+void Collection::Insert(Tree tree, uint64_t rank, absl::string_view order,
                         std::string data) {
-  const uint64_t count = root_.trees[tree].Count();
+  const uint64_t count = trees_[tree].count();
   if (count >= UINT32_MAX) {
     fault_ = absl::StrCat("a collection has at most ", UINT32_MAX, " elements");
     return;
@@ -20,35 +18,31 @@ void Collection::Insert(Tree tree, uint64_t rank, std::string order,
   const Edge edge = rank >= count ? Edge::kBack
                     : rank == 0   ? Edge::kFront
                                   : Edge::kNone;
-  Edit(tree, std::min(rank, count), edge,
-       [&](std::vector<Entry>& leaf, size_t at) {
-         StoreData(std::move(data),
-                   &*leaf.insert(leaf.begin() + static_cast<ptrdiff_t>(at),
-                                 Entry{std::move(order)}));
-       });
+  Edit(tree, std::min(rank, count), edge, [&](Node& leaf, size_t at) {
+    InsertElement(leaf, at, order, std::move(data));
+  });
 }
 
 void Collection::Replace(uint64_t rank, std::string data) {
   if (rank >= size()) return;
-  Edit(kMain, rank, Edge::kNone, [&](std::vector<Entry>& leaf, size_t at) {
-    DropData(leaf[at]);
-    StoreData(std::move(data), &leaf[at]);
+  Edit(kMain, rank, Edge::kNone, [&](Node& leaf, size_t at) {
+    const std::string order(leaf[at].order);
+    EraseElements(leaf, at, 1);
+    InsertElement(leaf, at, order, std::move(data));
   });
 }
 
 // Each edit removes the part that is in one leaf.
 void Collection::Erase(Tree tree, uint64_t rank, uint64_t count) {
-  uint64_t all = root_.trees[tree].Count();
+  uint64_t all = trees_[tree].count();
   count = std::min(count, all - std::min(all, rank));
   if (count > 1) {
     Prefetch({.tree = tree, .first = rank, .count = count, .skips_large = true},
              kMaxValueBytes * 16);
   }
-  const auto erase = [&](std::vector<Entry>& leaf, size_t at) {
+  const auto erase = [&](Node& leaf, size_t at) {
     const size_t erased = std::min<uint64_t>(count, leaf.size() - at);
-    for (size_t n = 0; n < erased; ++n) DropData(leaf[at + n]);
-    const auto first = leaf.begin() + static_cast<ptrdiff_t>(at);
-    leaf.erase(first, first + static_cast<ptrdiff_t>(erased));
+    EraseElements(leaf, at, erased);
     count -= erased;
     all -= erased;
   };
@@ -65,7 +59,7 @@ uint64_t Collection::CountErasable(Span span) {
   const uint64_t most_elements = 10 * page_bytes_;
   const uint64_t most_bytes = 2048 * page_bytes_;  // of writes
   constexpr uint64_t kReadsPerWrite = 4;           // a deletion reads the page
-  const uint64_t all = root_.trees[span.tree].Count();
+  const uint64_t all = trees_[span.tree].count();
   span.count =
       std::min({span.count, all - std::min(all, span.first), most_elements});
   // Each member of a large sorted set may be in a leaf of its own.
@@ -78,13 +72,13 @@ uint64_t Collection::CountErasable(Span span) {
   for (Leaf leaf; n < span.count; ++n) {
     const uint64_t rank = span.first + (span.reverse ? span.count - 1 - n : n);
     if (rank - leaf.first >= leaf.count) {
-      leaf = Locate(span.tree, rank, /*waits=*/false, nullptr);
+      leaf = Locate(span.tree, rank, /*waits=*/false);
       bytes += BytesToDeletePage() + page_bytes_ / kReadsPerWrite;
     }
     if (scattered) bytes += leaf_bytes;
     if (leaf.node == nullptr) {
       lacks_pages = true;
-    } else if (const Entry& element = leaf.node->entries[rank - leaf.first];
+    } else if (const Entry element = (*leaf.node)[rank - leaf.first];
                element.page != 0) {
       bytes += BytesToDeletePage() + element.count / kReadsPerWrite;
     }
@@ -97,8 +91,8 @@ uint64_t Collection::CountErasable(Span span) {
 // The pages of the old id are collected, as after a deletion.
 void Collection::Clear() {
   if (root_.header.id == new_id_) new_id_ += 2;
-  root_ = {{type()}, root_.seed,    0,
-           0,        root_.last_id, std::vector<Node>(root_.trees.size())};
+  root_ = {.header = {type()}, .seed = root_.seed, .last_id = root_.last_id};
+  trees_.assign(trees_.size(), Node());
   nodes_.clear();
   new_data_.clear();
   writes_.clear();
@@ -109,102 +103,94 @@ void Collection::Clear() {
 void Collection::CopyFrom(Collection& other, size_t max_bytes) {
   root_.seed = other.root_.seed;
   set_last_id(other.root_.last_id);
-  for (size_t n = 0; n < root_.trees.size(); ++n) {
+  for (size_t n = 0; n < trees_.size(); ++n) {
     const auto tree = static_cast<Tree>(n);
     other.Visit({tree}, [&](absl::string_view order, absl::string_view data) {
-      Insert(tree, UINT64_MAX, std::string(order), std::string(data));
+      Insert(tree, UINT64_MAX, order, std::string(data));
       return written_bytes_ <= max_bytes;
     });
   }
 }
 
 bool Collection::Edit(Tree tree, uint64_t rank, Edge edge, LeafEdit edit) {
-  Node& top = root_.trees[tree];
+  Node& top = trees_[tree];
   if (!fault_.empty() || !EditBelow(top, rank, edge, edit)) return false;
   changed_ = true;
-  if (top.entries.empty()) top.level = 0;
+  if (top.size() == 0) top = Node();
   if (IsOverfull(top)) {
-    const uint8_t level = top.level + 1;
-    top = {level, {{.page = AddNode(std::move(top))}}};
+    const uint64_t page = AddNode(std::exchange(top, Node(top.level() + 1)));
+    top.Insert(0, {.page = page});
     Settle(top, 0, edge);
   }
-  while (top.level > 0 && top.entries.size() == 1 && ReadChild(top, 0)) {
-    const uint64_t page = top.entries[0].page;
+  while (top.level() > 0 && top.size() == 1 && ReadChild(top, 0)) {
+    const uint64_t page = top[0].page;
     top = std::move(nodes_.extract(page).mapped());
     FreePage(page);
   }
-  if (tree == kMain) root_.header.size = top.Count();
+  if (tree == kMain) root_.header.size = top.count();
   return true;
 }
 
 // A rank after the last element belongs to the last leaf.
 bool Collection::EditBelow(Node& node, uint64_t rank, Edge edge,
                            LeafEdit edit) {
-  if (node.level == 0) {
-    edit(node.entries, rank);
+  if (node.level() == 0) {
+    edit(node, rank);
     return true;
   }
-  size_t n = 0;
-  for (; n + 1 < node.entries.size() && rank >= node.entries[n].count; ++n) {
-    rank -= node.entries[n].count;
-  }
+  const size_t n = node.FindChild(&rank);
   Node* const child = ReadChild(node, n);
   if (child == nullptr) return false;
-  const size_t bytes_before = child->Bytes();
+  const size_t bytes_before = child->bytes();
   if (!EditBelow(*child, rank, edge, edit)) return false;
-  const size_t bytes = child->Bytes();
+  const size_t bytes = child->bytes();
   Settle(node, n, edge);
   if (bytes != 0 && bytes < std::min(bytes_before, page_bytes_ / 4) &&
-      edge == Edge::kNone && node.entries.size() > 1) {
+      edge == Edge::kNone && node.size() > 1) {
     Merge(node, n == 0 ? 0 : n - 1);
   }
   return true;
 }
 
 bool Collection::IsOverfull(const Node& node) const {
-  return node.entries.size() > (node.level == 0 ? 1 : 3) &&
-         node.Bytes() > page_bytes_;
+  return node.size() > (node.level() == 0 ? 1 : 3) &&
+         node.bytes() > page_bytes_;
 }
 
 // After a change of a cached child: removes or splits it, and updates its
 // entry.
 void Collection::Settle(Node& parent, size_t n, Edge edge) {
-  const auto at = parent.entries.begin() + static_cast<ptrdiff_t>(n);
-  const uint64_t page = at->page;
-  Node& child = nodes_[page];
-  std::vector<Entry>& entries = child.entries;
-  if (entries.empty()) {
+  const uint64_t page = parent[n].page;
+  Node& child = nodes_.try_emplace(page).first->second;
+  if (child.size() == 0) {
+    parent.Erase(n);
     nodes_.erase(page);
-    FreePage(page);
-    parent.entries.erase(at);
-    return;
+    return FreePage(page);
   }
-  std::optional<Entry> right;
-  if (IsOverfull(child)) {
+  const auto link = [](uint64_t number, const Node& node) {
+    return Entry{node[0].order, "", number, node.count()};
+  };
+  const bool splits = IsOverfull(child);
+  if (splits) {
     // Pages that fill from one end stay full.
-    const size_t kept = edge == Edge::kFront  ? 1
-                        : edge == Edge::kBack ? entries.size() - 1
-                                              : entries.size() / 2;
-    Node rest{child.level};
-    std::move(entries.begin() + static_cast<ptrdiff_t>(kept), entries.end(),
-              std::back_inserter(rest.entries));
-    entries.resize(kept);
-    right = {.order = rest.entries.front().order, .count = rest.Count()};
-    right->page = AddNode(std::move(rest));
+    Node rest(child.level());
+    child.MoveTo(&rest, edge == Edge::kFront  ? 1
+                        : edge == Edge::kBack ? child.size() - 1
+                                              : child.size() / 2);
+    const uint64_t right = AddNode(std::move(rest));
+    parent.Insert(n + 1, link(right, nodes_.at(right)));
   }
-  if (!KV739_PLANTED(Y4_changed_page_not_written) || right) {
-    NoteWrite(page, child.Bytes());
+  if (!KV739_PLANTED(Y4_changed_page_not_written) || splits) {
+    NoteWrite(page, child.bytes());
   }
-  *at = {entries.front().order, "", page, child.Count()};
-  if (right) parent.entries.insert(at + 1, *std::move(right));
+  parent.Replace(n, link(page, child));
 }
 
 void Collection::Merge(Node& parent, size_t left) {
   Node* const first = ReadChild(parent, left);
   Node* const second = ReadChild(parent, left + 1);
   if (first == nullptr || second == nullptr || first == second) return;
-  absl::c_move(std::exchange(second->entries, {}),
-               std::back_inserter(first->entries));
+  second->MoveTo(first, 0);
   Settle(parent, left + 1, Edge::kNone);
   Settle(parent, left, Edge::kNone);
 }

@@ -1,7 +1,7 @@
 // How a collection reads, checks and writes its root and pages.
+#include <algorithm>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/page_key.h"
@@ -11,34 +11,9 @@
 namespace kv739::kv {
 namespace {
 
-constexpr uint8_t kHighestTreeLevel = 40;
 constexpr size_t kStepOverhead = 32;  // in a transaction and in its answer
 
 }  // namespace
-
-uint64_t Collection::Node::Count() const {
-  if (level == 0) return entries.size();
-  uint64_t count = 0;
-  for (const Entry& child : entries) count += child.count;
-  return count;
-}
-
-size_t Collection::Node::Bytes() const {
-  size_t bytes = 0;
-  for (const Entry& entry : entries) {
-    bytes += entry.order.size() + entry.data.size() + (entry.page ? 9 : 5);
-  }
-  return bytes;
-}
-
-bool Collection::Node::IsValid() const {
-  if (level == 0) return true;
-  return level <= kHighestTreeLevel && !entries.empty() &&
-         absl::c_all_of(entries, [](const Entry& child) {
-           return child.page != 0 && child.count != 0 &&
-                  child.count <= UINT32_MAX;
-         });
-}
 
 Collection::Collection(PageSource* pages, std::string key, ValueType type,
                        uint64_t random, size_t page_bytes)
@@ -48,21 +23,28 @@ Collection::Collection(PageSource* pages, std::string key, ValueType type,
       new_id_((random >> 2 << 1) + kFirstCollectionId + IsPageKey(key_)) {
   root_.header.type = type;
   root_.seed = random >> 32;
-  root_.trees.resize(type == ValueType::kSortedSet ? 2 : 1);
+  trees_.resize(type == ValueType::kSortedSet ? 2 : 1);
 }
 
 void Collection::Load(absl::string_view root) {
-  std::optional<Root> stored = DecodeFields<Root>(root);
-  if (!stored || stored->header.type != type() ||
-      stored->trees.size() != root_.trees.size() ||
-      (stored->header.id != 0 &&
-       RootOfPage(PageKey(OwnerOfKey(key_), stored->header.id, 0)) != key_) ||
-      !absl::c_all_of(stored->trees, [&stored](const Node& top) {
-        return top.IsValid() && top.Count() == stored->header.size;
-      })) {
+  Reader in(root);
+  Root stored;
+  uint64_t count = 0;
+  std::vector<Node> trees(trees_.size());
+  const auto read_tree = [&](Node& top) {
+    if (!top.ReadFrom(&in)) return false;
+    top.Own();
+    return top.count() == stored.header.size;
+  };
+  if (!ReadFields(&in, &stored) || stored.header.type != type() ||
+      (stored.header.id != 0 &&
+       RootOfPage(PageKey(OwnerOfKey(key_), stored.header.id, 0)) != key_) ||
+      !in.Varint(&count) || count != trees.size() ||
+      !std::ranges::all_of(trees, read_tree) || !in.done()) {
     return Damaged("its root is malformed");
   }
-  root_ = *std::move(stored);
+  root_ = std::move(stored);
+  trees_ = std::move(trees);
   stored_pages_ = root_.last_page;
 }
 
@@ -71,11 +53,16 @@ void Collection::set_last_id(std::string id) {
   changed_ = true;
 }
 
-std::string Collection::EncodeRoot() const { return EncodeFields(root_); }
+std::string Collection::EncodeRoot() const {
+  std::string root = EncodeFields(root_);
+  AppendVarint(&root, trees_.size());
+  for (const Node& top : trees_) top.AppendTo(&root);
+  return root;
+}
 
 size_t Collection::root_bytes() const {
   size_t bytes = sizeof(Root);
-  for (const Node& top : root_.trees) bytes += top.Bytes();
+  for (const Node& top : trees_) bytes += top.bytes();
   return bytes;
 }
 
@@ -106,30 +93,32 @@ const std::string* Collection::ReadPage(uint64_t page, bool waits) {
   return nullptr;
 }
 
-const std::string* Collection::ReadData(const Entry& element, bool waits) {
-  if (element.page == 0) return &element.data;
+std::optional<absl::string_view> Collection::ReadData(const Entry& element,
+                                                      bool waits) {
+  if (element.page == 0) return element.data;
   const auto own = new_data_.find(element.page);
-  return own != new_data_.end() ? &own->second : ReadPage(element.page, waits);
+  if (own != new_data_.end()) return own->second;
+  const std::string* const data = ReadPage(element.page, waits);
+  if (data == nullptr) return std::nullopt;
+  return *data;
 }
 
 Collection::Node* Collection::ReadChild(const Node& parent, size_t n,
-                                        bool waits, Node* scratch) {
-  const Entry& child = parent.entries[n];
+                                        bool waits) {
+  const Entry child = parent[n];
   Node* node = nullptr;
   if (const auto cached = nodes_.find(child.page); cached != nodes_.end()) {
     node = &cached->second;
   } else {
     const std::string* const bytes = ReadPage(child.page, waits);
     if (bytes == nullptr) return nullptr;
-    std::optional<Node> decoded = DecodeFields<Node>(*bytes);
-    if (decoded && decoded->IsValid()) {
-      node = scratch != nullptr && decoded->level == 0 ? scratch
-                                                       : &nodes_[child.page];
-      *node = *std::move(decoded);
+    Reader in(*bytes);
+    if (Node read; read.ReadFrom(&in) && in.done()) {
+      node = &nodes_.emplace(child.page, std::move(read)).first->second;
     }
   }
-  if (node != nullptr && node->level + 1 == parent.level &&
-      node->Count() == child.count) {
+  if (node != nullptr && node->level() + 1 == parent.level() &&
+      node->count() == child.count) {
     return node;
   }
   Damaged(absl::StrCat("page ", child.page, " is malformed"));
@@ -147,8 +136,8 @@ uint64_t Collection::NewPage() {
 
 uint64_t Collection::AddNode(Node node) {
   const uint64_t page = NewPage();
-  NoteWrite(page, node.Bytes());
-  nodes_[page] = std::move(node);
+  NoteWrite(page, node.bytes());
+  nodes_.emplace(page, std::move(node));
   return page;
 }
 
@@ -167,29 +156,32 @@ void Collection::FreePage(uint64_t page) {
   written_bytes_ -= writes_.extract(page).mapped();
 }
 
-void Collection::StoreData(std::string data, Entry* element) {
+void Collection::InsertElement(Node& leaf, size_t at, absl::string_view order,
+                               std::string data) {
   root_.element_bytes += data.size();
-  if (data.size() <= page_bytes_ / 4) {
-    *element = {std::move(element->order), std::move(data)};
-    return;
-  }
-  *element = {std::move(element->order), "", NewPage(), data.size()};
-  NoteWrite(element->page, data.size());
-  new_data_[element->page] = std::move(data);
+  if (data.size() <= page_bytes_ / 4) return leaf.Insert(at, {order, data});
+  const uint64_t page = NewPage();
+  leaf.Insert(at, {order, "", page, data.size()});
+  NoteWrite(page, data.size());
+  new_data_[page] = std::move(data);
 }
 
-void Collection::DropData(const Entry& element) {
-  root_.element_bytes -= element.data.size() + element.count;
-  if (element.page == 0) return;
-  new_data_.erase(element.page);
-  FreePage(element.page);
+void Collection::EraseElements(Node& leaf, size_t at, size_t count) {
+  for (size_t n = at; n < at + count; ++n) {
+    const Entry element = leaf[n];
+    root_.element_bytes -= element.data.size() + element.count;
+    if (element.page == 0) continue;
+    new_data_.erase(element.page);
+    FreePage(element.page);
+  }
+  leaf.Erase(at, count);
 }
 
 void Collection::AppendPageWrites(std::vector<Step>* steps) const {
   for (const auto& [page, bytes] : writes_) {
     Step& step = steps->emplace_back(Step{Action::kPut, KeyOf(page)});
     if (const auto node = nodes_.find(page); node != nodes_.end()) {
-      step.value = EncodeFields(node->second);
+      node->second.AppendTo(&step.value);
     } else if (const auto data = new_data_.find(page);
                data != new_data_.end()) {
       step.value = data->second;

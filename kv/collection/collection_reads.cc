@@ -1,7 +1,6 @@
 // Searching and visiting the elements of a collection.
 #include <algorithm>
 
-#include "absl/algorithm/container.h"
 #include "kv/collection/collection.h"
 
 namespace kv739::kv {
@@ -34,51 +33,39 @@ uint64_t Collection::UpperBound(Tree tree, absl::string_view order) {
 uint64_t Collection::Bound(Tree tree, absl::string_view order, bool upper) {
   uint64_t rank = 0;
   if (!pages_.CountWork(kWorkPerElement)) return rank;
-  for (const Node* node = &root_.trees[tree]; node != nullptr;) {
-    const size_t before =
-        absl::c_partition_point(node->entries,
-                                [&](const Entry& entry) {
-                                  return upper ? entry.order <= order
-                                               : entry.order < order;
-                                }) -
-        node->entries.begin();
-    if (node->level == 0 || before == 0) return rank + before;
-    for (size_t n = 0; n + 1 < before; ++n) rank += node->entries[n].count;
+  for (const Node* node = &trees_[tree]; node != nullptr;) {
+    const size_t before = node->Bound(order, upper);
+    if (node->level() == 0 || before == 0) return rank + before;
+    rank += node->CountBefore(before - 1);
     node = ReadChild(*node, before - 1);
   }
   return rank;
 }
 
-Collection::Leaf Collection::Locate(Tree tree, uint64_t rank, bool waits,
-                                    Node* scratch) {
-  Leaf leaf{&root_.trees[tree], 0, root_.trees[tree].Count()};
-  while (leaf.node != nullptr && leaf.node->level > 0) {
-    const std::vector<Entry>& children = leaf.node->entries;
-    size_t n = 0;
-    for (; rank >= leaf.first + children[n].count; ++n) {
-      leaf.first += children[n].count;
-    }
-    leaf.count = children[n].count;
-    leaf.node = ReadChild(*leaf.node, n, waits, scratch);
+Collection::Leaf Collection::Locate(Tree tree, uint64_t rank, bool waits) {
+  Leaf leaf{&trees_[tree], 0, trees_[tree].count()};
+  for (uint64_t rest = rank; leaf.node != nullptr && leaf.node->level() > 0;) {
+    const size_t n = leaf.node->FindChild(&rest);
+    leaf = {ReadChild(*leaf.node, n, waits), rank - rest,
+            (*leaf.node)[n].count};
   }
   return leaf;
 }
 
 // Asks for the missing pages within about `bytes`, without waiting.
 void Collection::Prefetch(Span span, size_t bytes) {
-  Node scratch;
   for (size_t seen = 0; span.count > 0 && seen < bytes; seen += page_bytes_) {
     if (!pages_.CountWork(page_bytes_)) return;
     const uint64_t rank = NextRank(span);
-    const Leaf leaf = Locate(span.tree, rank, /*waits=*/false, &scratch);
+    const Leaf leaf = Locate(span.tree, rank, /*waits=*/false);
     const uint64_t count =
         std::min(span.count, span.reverse ? rank + 1 - leaf.first
                                           : leaf.first + leaf.count - rank);
     for (uint64_t n = 0;
          leaf.node != nullptr && !span.skips_large && n < count && seen < bytes;
          ++n) {
-      const Entry& element =
-          leaf.node->entries[(span.reverse ? rank - n : rank + n) - leaf.first];
+      const Entry element =
+          (*leaf.node)[(span.reverse ? rank - n : rank + n) - leaf.first];
       ReadData(element, /*waits=*/false);
       seen += std::min<uint64_t>(element.count, kMaxValueBytes);
     }
@@ -93,35 +80,32 @@ void Collection::ReadAhead(const Span& rest) {
   Span beyond = rest;
   beyond.first = rest.reverse ? 0 : rest.first;
   beyond.count = rest.reverse ? rest.first + rest.count
-                              : root_.trees[rest.tree].Count() - rest.first;
+                              : trees_[rest.tree].count() - rest.first;
   Prefetch(beyond, std::min(visited_bytes_, kMostBytesAhead));
 }
 
 void Collection::Visit(Span span, Visitor visit) {
   if (!pages_.CountWork(kWorkPerElement)) return;
-  const uint64_t all = root_.trees[span.tree].Count();
+  const uint64_t all = trees_[span.tree].count();
   span.count = std::min(span.count, all - std::min(all, span.first));
-  // Decoded pages can take ten times the memory, so a long visit keeps none.
-  Node only_leaf;
-  Node* const scratch = span.count > 1 ? &only_leaf : nullptr;
   Leaf leaf;
   for (; span.count > 0; SkipElements(&span, 1)) {
     const uint64_t rank = NextRank(span);
     if (rank - leaf.first >= leaf.count) {
-      leaf = Locate(span.tree, rank, /*waits=*/false, scratch);
+      leaf = Locate(span.tree, rank, /*waits=*/false);
       while (leaf.node == nullptr) {
         ReadAhead(span);
         if (!fault_.empty() || !pages_.AwaitPages()) return;
-        leaf = Locate(span.tree, rank, /*waits=*/true, scratch);
+        leaf = Locate(span.tree, rank, /*waits=*/true);
       }
     }
-    const Entry& element = leaf.node->entries[rank - leaf.first];
-    const std::string* data =
-        span.skips_large ? &element.data : ReadData(element, /*waits=*/false);
-    if (data == nullptr) {
+    const Entry element = (*leaf.node)[rank - leaf.first];
+    std::optional<absl::string_view> data =
+        span.skips_large ? element.data : ReadData(element, /*waits=*/false);
+    if (!data) {
       ReadAhead(span);
       data = ReadData(element, /*waits=*/true);
-      if (data == nullptr) return;
+      if (!data) return;
     }
     visited_bytes_ += element.order.size() + data->size() + 1;
     if (!pages_.CountWork(kWorkPerElement + data->size()) ||

@@ -281,6 +281,13 @@ absl::StatusOr<Request> TransactionRequest(
 }
 
 void AppendTransaction(const Transaction& transaction, std::string* out) {
+  size_t bytes = out->size();  // about, so that large values are copied once
+  ForEachKeyOf(transaction,
+               [&bytes](absl::string_view key, Role, const Step* step) {
+                 bytes += key.size() + 2 * kMaxVarintBytes;
+                 if (step != nullptr) bytes += step->value.size();
+               });
+  if (bytes > out->capacity()) out->reserve(bytes);
   AppendVarint(out, transaction.comparisons.size());
   for (const Comparison& comparison : transaction.comparisons) {
     out->push_back(static_cast<char>(comparison.kind));

@@ -21,8 +21,8 @@ namespace kv739::kv {
 class ValueRing {
  public:
   // Of key and value. Finding a larger one in a file costs little beside
-  // copying it.
-  static constexpr size_t kMaxEntryBytes = 2048;
+  // copying it. A full page of a collection fits, with its long key.
+  static constexpr size_t kMaxEntryBytes = 2560;
 
   // Takes the memory only as it is filled. Where there is none to be had, it
   // keeps nothing.

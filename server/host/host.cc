@@ -191,6 +191,12 @@ class Host::Impl final : public Host {
   void CollectStats(absl::AnyInvocable<void(HostStats)> done) override;
   void TransferLeadership(raft::GroupId group, raft::NodeId target,
                           Replica::TransferDone done) override;
+  ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+                            bool may_wait) override {
+    const MapHolder::Map map = parts_.maps->Get();
+    const raft::GroupId group = map->OwnerOf(map->SlotOf(keys.front()));
+    return LoopOf(group).ReadReplica(group, keys, may_wait);
+  }
   SnapshotProvider* snapshots() override { return &store_; }
   void RebuildReplica(raft::GroupId group, std::string why) override {
     LoopOf(group).PostTo(group,

@@ -29,6 +29,7 @@
 #include "server/base/clock.h"
 #include "server/base/identity_file.h"
 #include "server/base/operation.h"
+#include "server/base/replica_values.h"
 #include "server/base/wake_timer.h"
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
@@ -127,6 +128,10 @@ class Host : public RequestHandler {
   // on any thread, and is destroyed uncalled if the server stops meanwhile.
   using RecoverDone = absl::AnyInvocable<void(absl::StatusOr<std::string>)>;
   virtual void Recover(absl::string_view request, RecoverDone done) = 0;
+
+  // A ReplicaReader.
+  virtual ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+                                    bool may_wait) = 0;
 
   // What peers fetch snapshots from; ends with the host.
   virtual SnapshotProvider* snapshots() = 0;

@@ -488,19 +488,19 @@ void Loop::FinishTurn(Turn& turn) {
 }
 
 void Loop::PublishLeader(raft::GroupId group, raft::NodeId leader) {
-  const std::lock_guard lock(leaders_mutex_);
+  const std::lock_guard lock(published_mutex_);
   leaders_.erase(group);
   if (leader) leaders_[group] = leader;
 }
 
 raft::NodeId Loop::LeaderOf(raft::GroupId group) const {
-  const std::lock_guard lock(leaders_mutex_);
+  const std::lock_guard lock(published_mutex_);
   const auto found = leaders_.find(group);
   return found == leaders_.end() ? raft::NodeId() : found->second;
 }
 
 void Loop::AddLeaders(std::vector<raft::NodeId>* leaders) const {
-  const std::lock_guard lock(leaders_mutex_);
+  const std::lock_guard lock(published_mutex_);
   for (const auto& [group, leader] : leaders_) leaders->push_back(leader);
 }
 

@@ -117,6 +117,10 @@ class Loop {
   }
   raft::NodeId LeaderOf(raft::GroupId group) const;
   void AddLeaders(std::vector<raft::NodeId>* leaders) const;
+  // As Host::ReadReplica().
+  ReplicaValues ReadReplica(raft::GroupId group,
+                            absl::Span<const absl::string_view> keys,
+                            bool may_wait) const;
 
  private:
   // Runs turns until the inbox is empty or another thread owns the loop.
@@ -268,7 +272,9 @@ class Loop {
   bool prefers_zone_ = false;  // for leaders, by the same map
 
   std::atomic<int> leaderless_{0};
-  mutable std::mutex leaders_mutex_;  // guards leaders_
+  mutable std::mutex published_mutex_;  // guards these two
+  absl::flat_hash_map<raft::GroupId, std::shared_ptr<const kv::StateReader>>
+      machines_;
   absl::flat_hash_map<raft::GroupId, raft::NodeId> leaders_;
 };
 

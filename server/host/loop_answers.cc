@@ -230,6 +230,28 @@ void Loop::ServeReads(Turn& turn) {
   FinishReads(turn);
 }
 
+ReplicaValues Loop::ReadReplica(raft::GroupId group,
+                                absl::Span<const absl::string_view> keys,
+                                bool may_wait) const {
+  std::unique_lock lock(published_mutex_);
+  const auto found = machines_.find(group);
+  if (found == machines_.end()) return std::nullopt;
+  const std::shared_ptr<const kv::StateReader> machine = found->second;
+  const uint64_t reloads = machine->reloads();
+  lock.unlock();
+  std::vector<kv::Value> values;
+  values.reserve(keys.size());
+  const auto take = [&values](absl::StatusOr<kv::Value> value) {
+    if (value.ok() && value->served) values.push_back(*std::move(value));
+  };
+  for (size_t n = 0; n < keys.size() && values.size() == n; ++n) {
+    may_wait ? take(machine->Get(keys[n]))
+             : machine->GetCached({&keys[n], 1}, take, [](kv::Deferral) {});
+  }
+  if (machine->reloads() != reloads) return std::nullopt;
+  return values;
+}
+
 Turn Loop::NewReaderTurn(LoopStats* stats) const {
   Turn turn;
   turn.now_nanos = parts_.clock->MonotonicNanos();

@@ -22,6 +22,10 @@ absl::Status Loop::Insert(HostedReplica hosted) {
   auto replica = Replica::Create(options_, std::move(hosted), parts_.maps,
                                  random_.get(), parts_.clock, &context_);
   if (!replica.ok()) return replica.status();
+  {
+    const std::lock_guard lock(published_mutex_);
+    machines_[(*replica)->group()] = (*replica)->reader();
+  }
   by_group_[(*replica)->group()] = replica->get();
   Activate(replica->get());
   replicas_.push_back(*std::move(replica));
@@ -112,6 +116,10 @@ void Loop::Discard(raft::GroupId group, raft::LogPosition end, Turn& turn) {
 
 void Loop::Retire(Replica* replica, Turn& turn) {
   const raft::GroupId group = replica->group();
+  {
+    const std::lock_guard lock(published_mutex_);
+    machines_.erase(group);
+  }
   replica->Retire(turn);
   PublishLeader(replica->group(), {});
   if (!replica->leader()) {

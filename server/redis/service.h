@@ -21,13 +21,15 @@ namespace kv739::redis {
 
 class Service : public Services {
  public:
-  // The backend and the pool outlive it.
-  Service(Backend* cluster, ScriptPool* pool, EngineOptions given)
+  // The backend and the pools outlive it. For `readers` see
+  // BatchAttempt::Shared.
+  Service(Backend* cluster, ScriptPool* pool, EngineOptions given,
+          ScriptPool* readers = nullptr)
       : Services{cluster,      &executor_,       &budget_,
                  &scripts_,    &scan_positions_, &blocked_,
                  &hand_overs_, &broker_,         std::move(given)},
         scripts_(backend, pool, options),
-        executor_(this, pool) {
+        executor_(this, pool, readers) {
     options.count_receivers = [this](absl::string_view channel) {
       return broker_.subscriptions().CountReceivers(channel);
     };

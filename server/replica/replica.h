@@ -51,6 +51,7 @@ class Replica {
   uint64_t id() const { return id_; }
   const raft::Core& core() const { return *core_; }
   const kv::StateMachine& machine() const { return *machine_; }
+  std::shared_ptr<const kv::StateReader> reader() const { return machine_; }
   raft::Index applied() const { return core_->applied(); }
   // It holds no state yet: a snapshot has to come first.
   bool vacant() const { return !machine_->applied().index; }

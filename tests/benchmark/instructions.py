@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Counts the instructions of a put and a get with callgrind, in batches of 200.
+"""Counts the instructions of a put, a get and four Redis commands with callgrind.
 
+Puts and gets go in batches of 200, and Redis commands through 50 connections to the leader.
 A count includes five servers and the client (request_path.cc), but not sockets, the kernel, flushes
 or compactions. It depends on the compiler and the libraries, but not on the machine's speed or
 load. The exit status is 1 if one is too far above the baseline.
@@ -15,7 +16,8 @@ import fixture
 
 TOLERANCE = 0.02
 BASELINE = Path(__file__).with_name("instructions.json")
-REQUESTS = 6000  # too few for a snapshot
+# The requests of each workload are too few for a snapshot.
+REQUESTS = {"put": 6000, "get": 6000, "LPUSH": 2000, "HGET": 2000, "ZADD": 1000, "EVAL": 2000}
 
 
 def count(build, workload):
@@ -24,11 +26,11 @@ def count(build, workload):
         ran = sandbox.call(
             ["valgrind", "--quiet", "--tool=callgrind", "--toggle-collect=*::CountedRequests(*)",
              f"--callgrind-out-file={profile}", build.resolve() / "tests/benchmark/request_path",
-             workload, str(REQUESTS), sandbox.home], timeout_s=1800)
+             workload, str(REQUESTS[workload]), sandbox.home], timeout_s=1800)
         fixture.check(ran.returncode == 0, ran)
         total = int(profile.read_text().split("\ntotals:")[1].split()[0])
     fixture.check(total > 0, "callgrind did not find the function CountedRequests")
-    return round(total / REQUESTS)
+    return round(total / REQUESTS[workload])
 
 
 def main():
@@ -36,7 +38,7 @@ def main():
     parser.add_argument("--update", action="store_true", help="make the counts the baseline")
     parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD, help="(%(default)s)")
     options = parser.parse_args()
-    counts = {workload: count(options.build, workload) for workload in ("put", "get")}
+    counts = {workload: count(options.build, workload) for workload in REQUESTS}
     if options.update:
         BASELINE.write_text(json.dumps(counts) + "\n")
     baseline = json.loads(BASELINE.read_text())

@@ -64,15 +64,27 @@ class Store:
 
 
 @contextlib.contextmanager
-def kv739(options, groups=1):
-    with fixture.running(options.build, 5, groups, redis=True) as cluster:
-        yield Store(cluster.redis_ports, [process.pid for process in cluster.processes])
+def kv739(options, servers=5, groups=1):
+    """The first of its five ports is a follower's, if there is one."""
+    if servers > 1:
+        with fixture.running(options.build, servers, groups, redis=True) as cluster:
+            first = cluster.leaders()[0] - 1
+            yield Store([cluster.redis_ports[(first + n) % servers] for n in range(5)],
+                        [process.pid for process in cluster.processes])
+        return
+    with fixture.Cluster(options.build) as sandbox:
+        port, http, metrics, redis = sandbox.reserve_ports(4)
+        server = sandbox.spawn([
+            "kv739d", "--single", "--data", "data", f"--listen=127.0.0.1:{port}",
+            f"--http-port={http}", f"--metrics-port={metrics}", f"--redis-port={redis}"])
+        server.wait_for_redis(redis)
+        yield Store([redis] * 5, [server.pid])
 
 
 @contextlib.contextmanager
-def valkey(options):
+def valkey(options, servers):
     others = set(fixture.children_of(os.getpid()))
-    with replicated_redis(options) as endpoint:
+    with replicated_redis(options, replicas=servers - 1) as endpoint:
         yield Store([endpoint.port] * 5, list(set(fixture.children_of(os.getpid())) - others))
 
 
@@ -198,13 +210,14 @@ def main():
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="+", choices=[*compared, "untagged", "sizes"])
     parser.add_argument("--rounds", type=int, default=3, help="(%(default)s)")
+    parser.add_argument("--servers", type=int, default=5, help="beside Valkey (%(default)s)")
     parser.add_argument("--elements", type=int, default=10_000_000,
                         help="of a large collection; the list has lost a tenth more (%(default)s)")
     parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD)
     options = parser.parse_args()
     table, sizes = new_table(), new_table()
     if parts := [compared[part] for part in options.parts if part in compared]:
-        with kv739(options) as ours, valkey(options) as theirs:
+        with kv739(options, options.servers) as ours, valkey(options, options.servers) as theirs:
             for measure in parts * options.rounds:
                 for (row, figure), (_, other) in zip(list(measure(ours)), measure(theirs)):
                     for column, value in (("kv739", figure), ("Valkey", other),

@@ -234,16 +234,16 @@ def measure_failover(bench: Bench) -> None:
 
 
 @contextlib.contextmanager
-def replicated_redis(options: argparse.Namespace) -> Iterator[Endpoint]:
+def replicated_redis(options: argparse.Namespace, replicas: int = 4) -> Iterator[Endpoint]:
     durable = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
     with contextlib.ExitStack() as stack:
         port = stack.enter_context(servers.redis(*durable, program=servers.VALKEY))
         replica = [*durable, "--replicaof", "127.0.0.1", str(port)]
-        for _ in range(4):
+        for _ in range(replicas):
             stack.enter_context(servers.redis(*replica, program=servers.VALKEY))
         with resp.Connection(port) as connection:
             fixture.wait_for("the replicas of Redis", lambda: connection.call(
-                "INFO", "replication").count(b"state=online") == 4)
+                "INFO", "replication").count(b"state=online") == replicas)
         yield Endpoint(options, "Valkey", port)
 
 

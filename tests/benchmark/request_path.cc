@@ -1,7 +1,8 @@
-// request_path put|get COUNT DIRECTORY: sends COUNT requests in batches through
-// the client's engine and five servers, for instructions.py. Everything runs on
-// one thread and on a simulated clock, so each run does the same work, however
-// busy the machine is. Messages are encoded and decoded, but use no sockets.
+// request_path WORKLOAD COUNT DIRECTORY: sends COUNT requests or Redis commands
+// in batches through the client's engine and five servers, for instructions.py.
+// Everything runs on one thread and on a simulated clock, so each run does the
+// same work, however busy the machine is. Messages are encoded and decoded, but
+// use no sockets.
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -24,6 +25,7 @@
 #include "server/peer/message_codec.h"
 #include "server/replica/replica_store.h"
 #include "server/request/dispatcher.h"
+#include "tests/benchmark/redis_path.h"
 #include "tests/simulation/sim_log.h"
 #include "tests/simulation/sim_server.h"
 
@@ -186,7 +188,14 @@ class Server final : public server::ReplySink,
   std::vector<kv::Result> results_;
 };
 
-class Cluster {
+struct CallbackOperation final : client::Operation {
+  CallbackOperation(kv::Request given, redis::Backend::Done then)
+      : client::Operation(std::move(given)), done(std::move(then)) {}
+  void Finished() override { done(std::move(result)); }
+  redis::Backend::Done done;
+};
+
+class Cluster final : public redis::Backend {
  public:
   Cluster(const kv::ClusterMap& map, const std::string& directory)
       : map_(map), client_(map, {.seed = 1}) {
@@ -227,6 +236,38 @@ class Cluster {
     }
   }
 
+  // As the leader has them.
+  redis::EngineOptions RedisOptions() {
+    server::Host& any = network_.servers.begin()->second->host();
+    server::Host* const host =
+        &network_.servers[any.LeaderOf(kv::kDirectoryGroup)]->host();
+    return {.map = [host] { return host->map(); },
+            .read_replica = std::bind_front(&server::Host::ReadReplica, host),
+            .leads = [](raft::GroupId) { return true; }};
+  }
+  void Step() { network_.queue.Take()(); }
+
+  const server::Dispatcher& dispatcher() const override { return dispatcher_; }
+  void Execute(const server::Sender& /*sender*/, kv::Request request,
+               absl::Duration /*time_left*/, Done done) override {
+    const auto operation = std::make_shared<CallbackOperation>(
+        std::move(request), std::move(done));
+    operation->deadline = now() + 60'000 * client::kMillisecond;
+    KV739_KV_CHECK(client_.Submit(operation, now()) == KV739_OK,
+                   "the client rejects a request");
+    Post([this] { Perform(); });
+  }
+  void Post(Task task) override { network_.After(0, std::move(task)); }
+  void After(absl::Duration delay, Task task) override {
+    network_.After(absl::ToInt64Nanoseconds(delay), std::move(task));
+  }
+  absl::Duration MonotonicTime() const override {
+    return absl::Nanoseconds(network_.queue.now());
+  }
+  absl::Time WallTime() const override {
+    return absl::FromUnixSeconds(1'700'000'000) + MonotonicTime();
+  }
+
  private:
   client::Instant now() const {
     return static_cast<client::Instant>(network_.queue.now() / kMicrosecond);
@@ -241,6 +282,7 @@ class Cluster {
     const client::Effects effects = client_.TakeEffects();
     for (const auto& done : effects.done) {
       KV739_KV_CHECK(done->result.ok(), done->result.message.c_str());
+      done->Finished();
     }
     for (const client::NodeIndex node : effects.connect) {
       client_.OnHello(node, kv::IdentityOf(map_), now());
@@ -267,15 +309,15 @@ class Cluster {
   const kv::ClusterMap map_;
   Network network_;
   client::Engine client_;
+  const server::Dispatcher dispatcher_{std::make_shared<server::Access>()};
   std::vector<std::string> keys_;
 };
 
 }  // namespace
 
 // Only the instructions within this function count.
-[[gnu::noinline]] void CountedRequests(Cluster* cluster, kv::Action action,
-                                       size_t count) {
-  cluster->Send(action, count);
+[[gnu::noinline]] void CountedRequests(const std::function<void()>& send) {
+  send();
 }
 
 }  // namespace kv739::world
@@ -285,16 +327,25 @@ int main(int argc, char** argv) {
   namespace world = kv739::world;
   const std::string workload = argc == 4 ? argv[1] : "";
   size_t count = 0;
-  if ((workload != "put" && workload != "get") ||
-      !absl::SimpleAtoi(argv[2], &count)) {
-    std::fputs("usage: request_path put|get COUNT DIRECTORY\n", stderr);
+  if (argc != 4 || !absl::SimpleAtoi(argv[2], &count)) {
+    std::fputs(
+        "usage: request_path put|get|LPUSH|HGET|ZADD|EVAL COUNT DIRECTORY\n",
+        stderr);
     return 2;
   }
   const auto file = kv739::kv::ParseClusterFile(
       "host:1\nhost:2\nhost:3\nhost:4\nhost:5\n", "cluster");
   world::Cluster cluster(kv739::kv::InitialClusterMap(*file), argv[3]);
-  cluster.Send(Action::kPut, world::kKeys);
-  world::CountedRequests(
-      &cluster, workload == "put" ? Action::kPut : Action::kGet, count);
+  if (workload == "put" || workload == "get") {
+    cluster.Send(Action::kPut, world::kKeys);
+    world::CountedRequests([&] {
+      cluster.Send(workload == "put" ? Action::kPut : Action::kGet, count);
+    });
+  } else {
+    world::RedisPath redis(&cluster, cluster.RedisOptions(),
+                           [&cluster] { cluster.Step(); });
+    redis.Load(workload);
+    world::CountedRequests([&] { redis.Send(workload, count); });
+  }
   std::_Exit(0);  // the servers need no graceful shutdown
 }

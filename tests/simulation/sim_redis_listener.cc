@@ -20,8 +20,9 @@ SimRedisListener::SimRedisListener(Workload* workload,
                                    redis::EngineOptions options)
     : workload_(*workload),
       client_(workload->DrawClient()),
-      services_(this, /*pool=*/nullptr,
-                WithServerId(std::move(options), workload->random_.Next())) {
+      services_(this, &pool_,
+                WithServerId(std::move(options), workload->random_.Next()),
+                &pool_) {
   services_.random = services_.options.server_id;
 }
 
@@ -33,6 +34,7 @@ void SimRedisListener::Execute(const server::Sender& /*sender*/,
                     [this, done = std::make_shared<Done>(std::move(done))](
                         const Model::Call& call, const kv::Result& result) {
                       (*done)(result);
+                      pool_.Resume();
                       after_callback(&call, result);
                     });
 }
@@ -46,6 +48,7 @@ void SimRedisListener::After(absl::Duration delay, Task task) {
       absl::ToInt64Nanoseconds(std::max(delay, absl::ZeroDuration())),
       [this, task = std::move(task)]() mutable {
         task();
+        pool_.Resume();
         after_callback(nullptr, {});
       });
 }

@@ -10,6 +10,7 @@
 
 #include "server/frontend/redis/session.h"
 #include "server/redis/service.h"
+#include "tests/simulation/sim_script_pool.h"
 #include "tests/simulation/world_workload.h"
 
 namespace kv739::world {
@@ -20,6 +21,7 @@ class SimRedisListener : public redis::Backend {
   SimRedisListener(Workload* workload, redis::EngineOptions options);
 
   redis::Services& services() { return services_; }
+  void Close() { pool_.Stop(); }
 
   const server::Dispatcher& dispatcher() const override { return dispatcher_; }
   void Execute(const server::Sender& sender, kv::Request request,
@@ -37,6 +39,7 @@ class SimRedisListener : public redis::Backend {
   Workload& workload_;
   SimClient* const client_;
   const server::Dispatcher dispatcher_{std::make_shared<server::Access>()};
+  SimScriptPool pool_{this};
   redis::Service services_;
 };
 

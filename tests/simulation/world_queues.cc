@@ -73,7 +73,8 @@ class QueueUsers : public Workload {
   void Start() override {
     const std::string prefix =
         absl::StrCat(kWorkloadPrefix, "queues", random_.Below(1000), ".");
-    for (std::string* key : {&ready_, &active_, &scores_, &fields_, &brief_}) {
+    for (std::string* key :
+         {&ready_, &active_, &scores_, &fields_, &brief_, &counter_}) {
       *key = absl::StrCat(prefix, next_number_++);
       model().AddKey(*key);
     }
@@ -84,6 +85,8 @@ class QueueUsers : public Workload {
     for (int n = 0; n < kListeners; ++n) {
       if (n + 1 == kListeners && random_.Chance(1, 4))
         options.settings = "other";
+      options.read_replica = std::bind_front(&QueueUsers::ReadReplica, this);
+      options.leads = std::bind_front(&QueueUsers::Leads, this, n);
       SimRedisListener& listener = listeners_.emplace_back(this, options);
       leaders_.emplace_back(&listener.services(), ReturnToReplica);
       for (int m = 0; m < 2; ++m) Next(&workers_.emplace_back(this, &listener));
@@ -103,7 +106,10 @@ class QueueUsers : public Workload {
     leaders_[server->index() % kListeners].Take(std::move(*batch));
     return true;
   }
-  void Close() override { *closed_ = true; }
+  void Close() override {
+    *closed_ = true;
+    for (SimRedisListener& listener : listeners_) listener.Close();
+  }
 
  private:
   static constexpr int kListeners = 3;
@@ -111,7 +117,9 @@ class QueueUsers : public Workload {
 
   struct Worker : SimRedisConnection {
     Worker(QueueUsers* users, SimRedisListener* listener)
-        : SimRedisConnection(listener), owner(*users) {}
+        : SimRedisConnection(listener),
+          owner(*users),
+          services(listener->services()) {}
 
     // `done` gets the reply to the last one.
     void Send(const Commands& commands, std::function<void(std::string)> done) {
@@ -132,6 +140,7 @@ class QueueUsers : public Workload {
     void Abort(absl::string_view why) override { owner.Fail(std::string(why)); }
 
     QueueUsers& owner;
+    redis::Services& services;
     std::deque<std::function<void(std::string)>> waiting;
     bool checks = false;
   };
@@ -163,6 +172,18 @@ class QueueUsers : public Workload {
     bool ended = false;
   };
 
+  struct ScriptCaller : redis::LocalOwner {
+    explicit ScriptCaller(QueueUsers* users) : owner(*users) {}
+    void OnReply(const redis::Job& /*job*/, std::string reply,
+                 bool /*gave_up*/) override {
+      owner.OnCount(reply);
+    }
+    bool IsFull() const override { return false; }
+    void TakeBack(redis::Job /*job*/) override {}
+
+    QueueUsers& owner;
+  };
+
   struct Element {
     uint64_t number = 0;
     Fate added = Fate::kOpen;
@@ -174,6 +195,23 @@ class QueueUsers : public Workload {
   std::shared_ptr<const kv::ClusterMap> NewestMap() {
     if (auto newest = world_->NewestMap()) map_ = std::move(newest);
     return map_;
+  }
+
+  // Of any server, since a replica may be in any state.
+  server::ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+                                    bool may_wait) {
+    SimServer& server =
+        *world_->servers()[random_.Below(world_->servers().size())];
+    if (!server.running() || server.host() == nullptr) return std::nullopt;
+    return server.host()->ReadReplica(keys, may_wait || random_.Chance(7, 8));
+  }
+
+  bool Leads(int listener, raft::GroupId group) {
+    return std::ranges::any_of(world_->servers(), [&](const auto& server) {
+      return server->index() % kListeners == listener && server->running() &&
+             server->host() != nullptr &&
+             server->host()->LeaderOf(group) == server->id();
+    });
   }
 
   void Subscribe(SimRedisListener* listener) {
@@ -205,7 +243,7 @@ class QueueUsers : public Workload {
   }
 
   void Draw(Worker* worker) {
-    const uint64_t lot = random_.Below(13);
+    const uint64_t lot = random_.Below(15);
     const uint64_t count = random_.Between(1, 6);
     if (lot < 3) return Push(worker, count + 1);
     if (lot < 5) return Pop(worker, lot == 3 ? ready_ : active_, count);
@@ -215,6 +253,7 @@ class QueueUsers : public Workload {
     }
     if (lot < 11) return AddMember(worker);
     if (lot < 12) return ReadMembers(worker);
+    if (lot < 14) return Increment(worker);
     // Its pages become unused.
     redis::Arguments push = {"RPUSH", brief_};
     for (int n = 0; n < 12; ++n) push.push_back(NewElement(nullptr));
@@ -222,6 +261,27 @@ class QueueUsers : public Workload {
                             : redis::Arguments{"PEXPIRE", brief_, "300"},
                   push},
                  {});
+  }
+
+  // The script does not declare the key that it increments.
+  void Increment(Worker* worker) {
+    worker->Send({{"INCR", counter_}},
+                 std::bind_front(&QueueUsers::OnCount, this));
+    redis::Call call = redis::FindCommand("EVAL")->CallWith(
+        {"EVAL", "", "1", ready_, counter_}, 0, random_.Next());
+    call.script =
+        std::make_shared<const redis::Script>(redis::Script{"sha", "body"});
+    worker->services.executor->Submit(
+        std::make_shared<ScriptCaller>(this),
+        {{.calls = {std::move(call)},
+          .identity = worker->session->client().identity}});
+  }
+
+  void OnCount(const std::string& reply) {
+    if (absl::StrContains(reply, "DATA_LOSS") ||
+        (reply[0] == ':' && !counts_.insert(reply).second)) {
+      Fail(absl::StrCat("an increment returns ", reply));
+    }
   }
 
   void Push(Worker* worker, uint64_t count) {
@@ -392,7 +452,9 @@ class QueueUsers : public Workload {
 
   std::string ready_, active_;   // lists
   std::string scores_, fields_;  // a sorted set and a hash with equal members
-  std::string brief_;            // a list that is deleted or expires
+  std::string counter_;
+  std::set<std::string> counts_;  // that its increments have returned
+  std::string brief_;             // a list that is deleted or expires
   std::shared_ptr<const kv::ClusterMap> map_;
   const std::shared_ptr<bool> closed_ = std::make_shared<bool>(false);
   std::deque<SimRedisListener> listeners_;

@@ -66,6 +66,10 @@ class RedisClients : public Workload {
     running_ = connections_.size();
   }
 
+  void Close() override {
+    for (SimRedisListener& listener : listeners_) listener.Close();
+  }
+
  private:
   // What one reply answers.
   struct Job {

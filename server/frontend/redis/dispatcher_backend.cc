@@ -98,11 +98,15 @@ void DispatcherBackend::OnResult(uint64_t id, kv::Result result) {
   callback.mapped()(std::move(result));
 }
 
-void DispatcherBackend::SendRequests() {
+void DispatcherBackend::EndTurn() {
+  while (!turn_tasks_.empty()) {
+    for (Task& task : std::exchange(turn_tasks_, {})) task();
+  }
   if (std::exchange(holds_, false)) dispatcher_->Hold(false);
 }
 
 void DispatcherBackend::DropCallbacks() {
+  turn_tasks_.clear();
   std::exchange(callbacks_, {}).clear();
 }
 

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "server/peer/poller.h"
@@ -24,7 +25,7 @@ class DispatcherBackend final : public Backend {
         room_(std::make_shared<std::atomic<int64_t>>(result_bytes)) {}
 
   const server::Dispatcher& dispatcher() const override { return *dispatcher_; }
-  // Requests are collected until SendRequests().
+  // Requests are collected until EndTurn().
   void Execute(const server::Sender& sender, kv::Request request,
                absl::Duration time_left, Done done) override;
   void ReadHere(const server::Sender& sender, kv::Request request,
@@ -35,11 +36,14 @@ class DispatcherBackend final : public Backend {
     dispatcher_->NoteLeadership(group);
   }
   void Post(Task task) override;
+  void AtEndOfTurn(Task task) override {
+    turn_tasks_.push_back(std::move(task));
+  }
   void After(absl::Duration delay, Task task) override;
   absl::Duration MonotonicTime() const override;
   absl::Time WallTime() const override;
 
-  void SendRequests();
+  void EndTurn();
   // After the poller has stopped.
   void DropCallbacks();
 
@@ -54,6 +58,7 @@ class DispatcherBackend final : public Backend {
   const std::shared_ptr<std::atomic<int64_t>> room_;
   // Callbacks stay here, so that no other thread destroys what they own.
   absl::flat_hash_map<uint64_t, Done> callbacks_;
+  std::vector<Task> turn_tasks_;
   uint64_t last_id_ = 0;
   bool holds_ = false;
 };

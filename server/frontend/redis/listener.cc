@@ -96,6 +96,7 @@ class PollingListener final : public Listener, public Connection::Owner {
       std::make_shared<server::Poller>();
   DispatcherBackend backend_;
   std::unique_ptr<ScriptPool> pool_;
+  std::unique_ptr<ScriptPool> readers_;
   Service services_;
   std::array<char, 64 << 10> buffer_{};
   Connection::Shared shared_;
@@ -118,8 +119,10 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
       stop_time_(options.stop_time),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
+      readers_(MakeScriptPool(options.scripts)),
       services_(&backend_, pool_.get(),
-                CompleteEngineOptions(options.engine, options.scripts)),
+                CompleteEngineOptions(options.engine, options.scripts),
+                readers_.get()),
       shared_{options.connection, this, poller_.get(), &services_,
               absl::MakeSpan(buffer_)},
       sockets_(std::move(sockets)) {
@@ -145,6 +148,7 @@ PollingListener::~PollingListener() {
   for (const auto& connection : AllConnections()) connection->Close();
   backend_.DropCallbacks();
   pool_.reset();
+  readers_.reset();
 }
 
 void PollingListener::BeginStop() {
@@ -233,7 +237,7 @@ void PollingListener::OnClosed(uint64_t id) {
 void PollingListener::EndTurn() {
   const auto due = std::exchange(scheduled_, {});
   for (const auto& connection : due) connection->Advance();
-  backend_.SendRequests();
+  backend_.EndTurn();
   counts_->commands.store(services_.total_commands, std::memory_order_relaxed);
   for (const auto& connection : due) connection->Send();
   if (!shared_.requests_full()) WakeAll(&shared_.await_request_memory);

@@ -100,6 +100,8 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.port = port;
   options.counts = parts.counts;
   options.batches = parts.batches;
+  options.engine.read_replica = parts.read_replica;
+  options.engine.leads = parts.leads;
 
   ConnectionOptions& connection = options.connection;
   connection.trust.local = settings.trust_local && settings.redis_trust_local;

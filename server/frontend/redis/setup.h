@@ -3,12 +3,14 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_SETUP_H_
 #define KV739_SERVER_FRONTEND_REDIS_SETUP_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_file.h"
+#include "server/base/replica_values.h"
 #include "server/config/settings.h"
 #include "server/request/batch_inbox.h"
 #include "server/request/dispatcher.h"
@@ -26,6 +28,8 @@ struct FrontEndParts {
   std::shared_ptr<server::RedisCounts> counts;
   server::Access::GetMap map;
   std::shared_ptr<server::BatchInbox> batches;
+  server::ReplicaReader read_replica;
+  std::function<bool(raft::GroupId)> leads;
 };
 
 class Listener;

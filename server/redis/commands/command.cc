@@ -26,15 +26,27 @@ constexpr absl::string_view kSeeGuide =
 absl::Span<const Command* const> AllCommands() {
   static const auto* const commands = [] {
     auto* all = new std::vector<const Command*>;
-    for (const absl::Span<const Command> family :
-         {StringCommands(), CounterCommands(), KeyCommands(), HashCommands(),
-          ListCommands(), BlockingListCommands(), SetCommands(),
-          SortedSetCommands(), SortedRangeCommands(), CombiningCommands(),
-          StreamCommands(), BitfieldCommands(), MessageCommands(),
+    const auto add = [all](absl::Span<const Command> family,
+                           uint16_t flags = 0) {
+      for (Command row : family) {
+        row.flags |= flags;
+        all->push_back(new Command(row));
+      }
+    };
+    for (const auto family :
+         {StringCommands(), CounterCommands(), KeyCommands()})
+      add(family);
+    for (const auto family :
+         {HashCommands(), ListCommands(), BlockingListCommands(), SetCommands(),
+          SortedSetCommands(), SortedRangeCommands(), StreamCommands()}) {
+      add(family, Command::kOnCollections);
+    }
+    for (const auto family :
+         {CombiningCommands(), BitfieldCommands(), MessageCommands(),
           EvalCommands(), ScriptCommands(), ConnectionCommands(),
           ServerCommands(), DatabaseCommands(),
           absl::MakeConstSpan(kTransactionCommands)}) {
-      for (const Command& command : family) all->push_back(&command);
+      add(family);
     }
     return all;
   }();

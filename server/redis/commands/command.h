@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "server/redis/protocol/arguments.h"
@@ -53,6 +54,7 @@ struct Command {
     kRemoves = 1 << 9,        // adds nothing, so a full disk or quota allows it
     kBlocks = 1 << 10,        // its handler may await keys; see Attempt
     kSubscription = 1 << 11,  // has no handler: the session executes it
+    kOnCollections = 1 << 12,  // it reads all its keys; set for whole families
   };
   // Positions in the arguments; a negative `last` counts from the end.
   struct KeyPositions {
@@ -84,7 +86,8 @@ struct Command {
             .may_write = Has(kWrite),
             .seed = seed,
             .needs_values = !Has(kIgnoresValues),
-            .adds = Has(kWrite) && !Has(kRemoves | kScript | kScriptBySha)};
+            .adds = Has(kWrite) && !Has(kRemoves | kScript | kScriptBySha),
+            .command = this};
   }
   // Calls visit(position) for each argument that `keys` names.
   template <typename Visit>
@@ -137,6 +140,11 @@ std::string UnknownCommand(const Arguments& arguments);
 std::string UnknownSubcommand(const Arguments& arguments);
 // KEYS and SCAN, which scripts may call too.
 bool ListsKeys(const Command& command);
+// Calls visit(key) for the stored keys that the call is known to read first.
+// False if only running it can tell them.
+bool ForEachDeclaredKey(const EngineOptions& options, const Identity& identity,
+                        const Call& call,
+                        absl::FunctionRef<void(std::string)> visit);
 // For EVAL and its variants. Empty if their number of keys is valid.
 absl::string_view CheckScriptKeyCount(const Arguments& arguments);
 

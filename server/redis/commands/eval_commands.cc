@@ -74,23 +74,13 @@ std::string RunScriptCall(KeyContext& eval, Arguments arguments,
   return reply.Take();
 }
 
-void PrefetchScriptKeys(const KeyContext& c, size_t first, size_t count) {
-  const server::Caller& caller = c.identity().sender.requester.caller;
-  for (size_t n = first; n < first + count; ++n) {
-    const std::string key = c.Key(n);
-    // Only a call with this key is denied.
-    if (caller == nullptr || caller->May(Role::kReader, key)) {
-      c.keys().Prefetch(key);
-    }
-  }
-}
-
 void RunEval(KeyContext& c) {
   const auto words =
       absl::MakeConstSpan(c.call().arguments).subspan(kFirstScriptKey);
   const int64_t count = ParseInteger(c[2]).value_or(0);
   Pass& pass = c.pass();
-  PrefetchScriptKeys(c, kFirstScriptKey, count);
+  ForEachDeclaredKey(*pass.options, c.identity(), c.call(),
+                     [&c](const std::string& key) { c.keys().Prefetch(key); });
   if (pass.scripts == nullptr || !c.keys().AwaitPages()) {
     pass.needs_runner = true;
     return;
@@ -106,6 +96,34 @@ void RunEval(KeyContext& c) {
 }
 
 }  // namespace
+
+bool ForEachDeclaredKey(const EngineOptions& options, const Identity& identity,
+                        const Call& call,
+                        absl::FunctionRef<void(std::string)> visit) {
+  const server::Caller& caller = identity.sender.requester.caller;
+  const auto declare = [&](size_t n) {
+    std::string key =
+        StoredKeyIfValid(options, call.database, call.arguments[n]);
+    // A script is denied only when it uses the key.
+    if (!key.empty() &&
+        (caller == nullptr || caller->May(Role::kReader, key))) {
+      visit(std::move(key));
+    }
+  };
+  if (call.handler == nullptr) return true;
+  if (call.script != nullptr) {
+    const size_t count = ParseInteger(call.arguments[2]).value_or(0);
+    for (size_t n = 0; n < count; ++n) declare(kFirstScriptKey + n);
+    return true;
+  }
+  // A blocking command also reads the elements that are being delivered.
+  if (call.command == nullptr || call.command->Has(Command::kBlocks) ||
+      !call.command->Has(Command::kOnCollections)) {
+    return false;
+  }
+  call.command->ForEachKey(call.arguments.size(), declare);
+  return true;
+}
 
 bool ListsKeys(const Command& command) {
   const absl::string_view name = command.name;

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -30,20 +31,31 @@ void ForEachOwner(absl::Span<const Job> jobs, Visit visit) {
   }
 }
 
+inline bool HasReceipts(const Job& job) {
+  return job.owner->terms().has_receipts;
+}
+
 struct Batch {
   explicit Batch(std::vector<Job> all, size_t most = kMaxBatchJobs)
       : jobs(std::move(all)), count(std::min(jobs.size(), most)) {}
 
   absl::Span<const Job> current() const { return {jobs.data(), count}; }
-  // All jobs of a batch have the same credentials and terms.
+  // All jobs of a batch have the same credentials.
   const std::shared_ptr<const Identity>& identity() const {
     return jobs.front().identity;
   }
-  JobOwner::Terms terms() const { return jobs.front().owner->terms(); }
+  // Those of another server's jobs, if it has any, which are the stricter.
+  JobOwner::Terms terms() const {
+    const auto remote =
+        std::find_if(current().begin(), current().end(), HasReceipts);
+    return remote != current().end() ? remote->owner->terms()
+                                     : JobOwner::Terms{.led_here = led_here};
+  }
   bool is_shared() const { return jobs[0].owner != jobs[count - 1].owner; }
   bool MayWrite() const {
     return AnyCall(current(), [](const Call& call) { return call.may_write; });
   }
+  bool NeedsPlace() const { return place != Place::kHere && MayWrite(); }
   void Halve() {
     count = (count + 1) / 2;
     halved = true;
@@ -72,6 +84,8 @@ struct Batch {
   // Where it runs.
   enum class Place : uint8_t { kUndecided, kForwarded, kDeclined, kHere };
   Place place = Place::kUndecided;
+  std::optional<raft::GroupId> led_here;  // so it was not forwarded
+  bool has_connections = false;           // of this server, and is in a lane
   std::shared_ptr<Turn> turn;
   std::shared_ptr<Turn> script_turn;
 

@@ -1,6 +1,7 @@
 #include "server/redis/execution/batch_attempt.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -8,6 +9,7 @@
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/base/notification.h"
+#include "server/redis/execution/direct_reads.h"
 #include "server/redis/script/script_batch.h"
 
 namespace kv739::redis {
@@ -15,8 +17,12 @@ namespace {
 
 // Enough for the results of any transaction, if no value is repeated.
 constexpr size_t kUnreservedReplyBytes = 2 * kv::kMaxTransactionResultBytes;
-// A script reads so much from this server's replica before the budget knows.
+// A pool's thread reads this much from the replica before the budget knows.
 constexpr size_t kMostUnbudgetedBytes = 2 << 20;
+// Each of these reads gets one level of the trees for all jobs. If a batch
+// needs more, its jobs depend on each other, so it waits for one page at a
+// time.
+constexpr size_t kMostPageReads = 3;
 
 bool IsPage(absl::string_view key) { return kv::RootOfPage(key).has_value(); }
 
@@ -35,9 +41,12 @@ void BatchAttempt::Run() {
 }
 
 void BatchAttempt::Evaluate() {
+  terms_ = batch_->terms();
   // A script must not run again for a replay. Its first pass only finds KEYS.
   const bool has_script = HasScript(batch_->current());
-  const bool on_pool = has_script && (pass_.needs_runner || !fetched_.empty());
+  const bool waits = has_script ? pass_.needs_runner || !fetched_.empty()
+                                : needs_disk_ || page_reads_ >= kMostPageReads;
+  ScriptPool* const pool = has_script ? shared_.pool : shared_.readers;
   workspace_.emplace(&fetched_,
                      batch_->may_defer && !has_script && !terms_.has_receipts,
                      &options_);
@@ -45,7 +54,9 @@ void BatchAttempt::Evaluate() {
   pass_.max_reply_bytes = std::min(
       {options_.max_command_bytes, terms_.max_reply_bytes,
        batch_->memory.exclusive ? SIZE_MAX : budget_.max_shared_bytes()});
-  if (!on_pool) {
+  on_pool_ = waits && pool != nullptr;
+  workspace_->SetPageReader(std::bind_front(&BatchAttempt::ReadPage, this));
+  if (!on_pool_) {
     evaluation_ = redis::Evaluate(batch_->current(), &pass_);
     return OnEvaluated();
   }
@@ -54,8 +65,7 @@ void BatchAttempt::Evaluate() {
     reservation_->set_idle(true);
     reservation_->KeepAlive();
   }
-  shared_.pool->Post([this,
-                      self = shared_from_this()](ScriptRunner& runner) mutable {
+  pool->Post([this, self = shared_from_this()](ScriptRunner& runner) mutable {
     const absl::Duration began = backend_->MonotonicTime();
     const bool late = began >= Deadlines::Earliest(*batch_);
     if (!late) EvaluateOnPool(runner);
@@ -70,19 +80,63 @@ void BatchAttempt::Evaluate() {
 
 void BatchAttempt::EvaluateOnPool(ScriptRunner& runner) {
   if (reservation_) reservation_->set_idle(false);
-  evaluation_ = EvaluateScripts(batch_->current(), &pass_, fetched_, runner,
-                                shared_.services,
-                                [&](const std::vector<std::string>& keys) {
-                                  return LoadForScript(keys, runner);
-                                });
+  const auto load = [&](const std::vector<std::string>& keys) {
+    return Load(keys, runner);
+  };
+  if (HasScript(batch_->current())) {
+    evaluation_ = EvaluateScripts(batch_->current(), &pass_, fetched_, runner,
+                                  shared_.services, load);
+    return;
+  }
+  workspace_->SetLoader(
+      [&] { return !interruption_ && load(workspace_->missing()); });
+  evaluation_ = redis::Evaluate(batch_->current(), &pass_);
+  workspace_->SetLoader(nullptr);
 }
 
-// Runs on a thread of the pool. The listener's thread has the attempt while
+// The budget belongs to the listener's thread.
+const KeyState* BatchAttempt::ReadPage(const std::string& key) {
+  const ReadBudget::Reservation& memory = batch_->memory;
+  const size_t budgeted =
+      memory.exclusive ? options_.max_command_bytes : memory.bytes;
+  if (on_pool_ ? fetched_bytes_ > budgeted + kMostUnbudgetedBytes
+               : !MayHold(fetched_bytes_)) {
+    return nullptr;
+  }
+  DirectRead read =
+      ReadPageDirectly(options_, fetched_, key, /*may_wait=*/on_pool_);
+  needs_disk_ = needs_disk_ || (read.needs_disk && shared_.readers != nullptr);
+  if (!read.state) return nullptr;
+  fetched_bytes_ += read.state->value->bytes();
+  return &(fetched_[key] = *std::move(read.state));
+}
+
+// At the leader, a script's first attempt does not reserve the keys that it
+// finds on its way.
+bool BatchAttempt::ReadUndeclaredKey(const std::string& key) {
+  if (!reservation_ || reservation_->GroupOf(key) != terms_.led_here ||
+      batch_->conflicts > 0 || fetched_bytes_ > kMostUnbudgetedBytes) {
+    return false;
+  }
+  DirectRead read = ReadKeyDirectly(options_, *batch_->identity(), key);
+  if (!read.state) return false;
+  if (read.state->value) fetched_bytes_ += read.state->value->bytes();
+  atomic_ = false;
+  unconfirmed_.push_back(
+      {kv::Comparison::Kind::kVersion, key, read.state->version});
+  fetched_[key] = *std::move(read.state);
+  return true;
+}
+
+// Runs on a thread of a pool. The listener's thread has the attempt while
 // this one waits for a read, which must not wait for a batch that needs a
 // thread.
-bool BatchAttempt::LoadForScript(const std::vector<std::string>& keys,
-                                 ScriptRunner& runner) {
+bool BatchAttempt::Load(std::vector<std::string> keys, ScriptRunner& runner) {
   if (NeedsPlace()) return false;  // now its first key is known
+  std::erase_if(keys, [this](const std::string& key) {
+    return IsPage(key) ? ReadPage(key) != nullptr : ReadUndeclaredKey(key);
+  });
+  if (keys.empty()) return true;
   if (terms_.led_here && reservation_ &&
       fetched_bytes_ <= kMostUnbudgetedBytes) {
     std::optional<FetchedKeys> fetched =
@@ -102,7 +156,7 @@ bool BatchAttempt::LoadForScript(const std::vector<std::string>& keys,
     }
   }
   const auto done = std::make_shared<server::Notification>();
-  backend_->Post([this, keys = keys, done]() mutable {
+  backend_->Post([this, keys = std::move(keys), done]() mutable {
     Read(std::move(keys), /*may_wait=*/false,
          [this, done](FetchedKeys fetched) {
            if (!Keep(&fetched)) interruption_ = std::move(fetched);
@@ -116,7 +170,23 @@ bool BatchAttempt::LoadForScript(const std::vector<std::string>& keys,
   return !interruption_;
 }
 
+// A script that has seen keys of different moments may fail for that reason.
+void BatchAttempt::ConfirmAbort() {
+  RunTransaction(backend_, *batch_->identity(),
+                 {.comparisons = std::exchange(unconfirmed_, {})},
+                 {.deadline = shared_.deadlines->OfRequest(*batch_)},
+                 [this, self = shared_from_this()](TransactionOutcome outcome) {
+                   if (!outcome.failure.ok())
+                     return EndWithFailure(std::move(outcome.failure));
+                   outcome.result.succeeded ? OnEvaluated()
+                                            : EndWithConflict("");
+                 });
+}
+
 void BatchAttempt::OnEvaluated() {
+  if (evaluation_.abort && !unconfirmed_.empty() &&
+      !KV739_PLANTED(Y7_abort_is_not_confirmed))
+    return ConfirmAbort();
   const size_t complete = evaluation_.replies.size();
   if (evaluation_.overflowed && terms_.has_receipts) return Shorten(complete);
   if (evaluation_.overflowed &&
@@ -135,7 +205,13 @@ void BatchAttempt::OnEvaluated() {
     return Shorten(std::max<size_t>(complete, 1));
   }
   batch_->count = complete + (evaluation_.abort ? 1 : 0);
-  if (is_void) return Fetch(workspace_->missing());
+  if (is_void) {
+    const std::vector<std::string>& missing = workspace_->missing();
+    const bool lacks_pages = absl::c_all_of(missing, IsPage);
+    if (lacks_pages && needs_disk_ && !on_pool_) return Run();
+    page_reads_ += lacks_pages ? 1 : 0;
+    return Fetch(missing);
+  }
   if (pass_.needs_runner) return Run();
   const size_t bytes = held_bytes() + evaluation_.reply_bytes;
   budget_.TryReserve(&batch_->memory, bytes) ? Commit()
@@ -146,14 +222,13 @@ void BatchAttempt::OnEvaluated() {
 // left, its reply is too large for its owner.
 void BatchAttempt::Shorten(size_t count) {
   batch_->count = std::max<size_t>(count, 1);
-  if (count > 0) return Evaluate();
+  if (count > 0 || !batch_->terms().has_receipts) return Evaluate();
   End({Outcome::Kind::kRepliesTooLarge,
        kv::Failure(kv::Code::kValueTooLarge, "")});
 }
 
 bool BatchAttempt::NeedsPlace() const {
-  return batch_->place != Batch::Place::kHere && fetched_.empty() &&
-         batch_->MayWrite();
+  return fetched_.empty() && batch_->NeedsPlace();
 }
 
 void BatchAttempt::Fetch(std::vector<std::string> keys) {
@@ -195,12 +270,16 @@ void BatchAttempt::Read(std::vector<std::string> keys, bool may_wait,
   if (AnyCall(batch_->current(),
               [](const Call& call) { return call.needs_values; })) {
     fetch.may_hold = [this, before = fetched_bytes_](size_t bytes) {
-      fetched_bytes_ = before + bytes;
-      return fetched_bytes_ <= options_.max_command_bytes &&
-             budget_.TryReserve(&batch_->memory, held_bytes());
+      return MayHold(before + bytes);
     };
   }
   FetchKeys(backend_, std::move(fetch), std::move(done));
+}
+
+bool BatchAttempt::MayHold(size_t fetched_bytes) {
+  fetched_bytes_ = fetched_bytes;
+  return fetched_bytes_ <= options_.max_command_bytes &&
+         budget_.TryReserve(&batch_->memory, held_bytes());
 }
 
 bool BatchAttempt::Keep(FetchedKeys* fetched) {
@@ -248,6 +327,11 @@ void BatchAttempt::Commit() {
   kv::Transaction commit = evaluation_.transaction
                                ? *std::move(evaluation_.transaction)
                                : workspace_->MakeTransaction();
+  if (KV739_PLANTED(Y7_direct_read_is_not_validated)) {
+    std::erase_if(commit.comparisons, [this](const kv::Comparison& one) {
+      return absl::c_linear_search(unconfirmed_, one);
+    });
+  }
   if (!AddReceipts(&commit)) return Shorten(batch_->count / 2);
   if (commit.branches[kv::kThen].empty() &&
       (atomic_ || commit.comparisons.empty())) {
@@ -295,8 +379,9 @@ void BatchAttempt::OnCommitted(TransactionOutcome outcome, bool has_receipts) {
   }
   if (code != kv::Code::kOk) return EndWithFailure(std::move(outcome.failure));
   if (!outcome.result.succeeded) {
-    return has_receipts ? End({Outcome::Kind::kReceiptRejected})
-                        : EndWithConflict("");
+    return has_receipts && unconfirmed_.empty()
+               ? End({Outcome::Kind::kReceiptRejected})
+               : EndWithConflict("");
   }
   if (!deferred) return EndWithReplies(std::move(evaluation_.replies));
   workspace_->AddResults(std::move(outcome.result.results), &fetched_);

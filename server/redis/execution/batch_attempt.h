@@ -2,7 +2,7 @@
 // keys that they decide by, and commits at most once, on the versions of those.
 // Jobs that may write reserve the keys that they read, so they seldom conflict.
 //
-// Threads: the listener's. Scripts are evaluated on the pool's.
+// Threads: the listener's. An evaluation that must wait runs on a pool's.
 #ifndef KV739_SERVER_REDIS_EXECUTION_BATCH_ATTEMPT_H_
 #define KV739_SERVER_REDIS_EXECUTION_BATCH_ATTEMPT_H_
 
@@ -29,6 +29,9 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   struct Shared {
     Services* services;
     ScriptPool* pool;
+    // For batches without scripts that wait for pages. Null: they are evaluated
+    // again after each read.
+    ScriptPool* readers;
     const Deadlines* deadlines;
     OnOutcome done;
     uint64_t last_holder;  // of a reservation
@@ -49,8 +52,10 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
  private:
   void Evaluate();
   void EvaluateOnPool(ScriptRunner& runner);
-  bool LoadForScript(const std::vector<std::string>& keys,
-                     ScriptRunner& runner);
+  const KeyState* ReadPage(const std::string& key);
+  bool ReadUndeclaredKey(const std::string& key);
+  bool Load(std::vector<std::string> keys, ScriptRunner& runner);
+  void ConfirmAbort();
   void OnEvaluated();
   void Shorten(size_t count);
   bool NeedsPlace() const;
@@ -64,6 +69,7 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   void Commit();
   void OnCommitted(TransactionOutcome outcome, bool has_receipts);
   void ReplyFromResults();
+  bool MayHold(size_t fetched_bytes);
   size_t held_bytes() const { return batch_->part_bytes + fetched_bytes_; }
 
   void EndWithReplies(std::vector<std::string> replies);
@@ -77,18 +83,22 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   const EngineOptions& options_;
   ReadBudget& budget_;
   BatchPtr batch_;
-  const JobOwner::Terms terms_;
+  JobOwner::Terms terms_;  // of the jobs in the last pass
 
   std::shared_ptr<Reservation> reservation_;
   KeyStates fetched_;
   size_t fetched_bytes_ = 0;
-  bool atomic_ = true;  // all of `fetched_` is of one instant
+  bool atomic_ = true;       // all of `fetched_` is of one instant
+  size_t page_reads_ = 0;    // requests for pages, between evaluations
+  bool needs_disk_ = false;  // for a page of this server's replica
+  std::vector<kv::Comparison> unconfirmed_;  // of keys that were read directly
 
   // Of the last pass.
+  bool on_pool_ = false;
   std::optional<Workspace> workspace_;
   Pass pass_;
   Evaluation evaluation_;
-  std::optional<FetchedKeys> interruption_;  // a script's read that has failed
+  std::optional<FetchedKeys> interruption_;  // a read of Load() that failed
 };
 
 }  // namespace kv739::redis

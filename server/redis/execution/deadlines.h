@@ -50,7 +50,7 @@ class Deadlines {
   // If one owner waits for a lost group, the others need time to run alone. A
   // commit may time out so early only if receipts tell its outcome.
   static bool KeepsHalf(const Batch& batch) {
-    return batch.is_shared() && batch.terms().has_receipts;
+    return batch.is_shared() && absl::c_all_of(batch.current(), HasReceipts);
   }
   absl::Duration OfRequest(const Batch& batch) const {
     return KeepsHalf(batch) ? (backend_->MonotonicTime() + Earliest(batch)) / 2

@@ -6,15 +6,21 @@
 #include <string>
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
+#include "server/redis/commands/command.h"
+
 namespace kv739::redis {
 
-Executor::Executor(Services* services, ScriptPool* pool)
+Executor::Executor(Services* services, ScriptPool* pool, ScriptPool* readers)
     : services_(*services),
       budget_(*services->budget),
       deadlines_(services->backend, services->options.timeout),
       router_(services->backend, &services->options, &deadlines_),
       scheduler_(services->backend, std::bind_front(&Executor::Start, this)),
-      attempts_{services, pool, &deadlines_,
+      attempts_{services,
+                pool,
+                readers,
+                &deadlines_,
                 std::bind_front(&Executor::TakeStep, this),
                 services->options.server_id} {}
 
@@ -23,15 +29,60 @@ void Executor::Submit(const std::shared_ptr<JobOwner>& owner,
                       std::optional<absl::Duration> time) {
   for (Job& job : jobs) job.owner = owner;
   deadlines_.Begin(&jobs, time.value_or(services_.options.timeout));
-  Start(std::make_unique<Batch>(std::move(jobs)));
+  auto batch = std::make_unique<Batch>(std::move(jobs));
+  if (!batch->MayWrite() && !HasScript(batch->jobs)) {
+    const std::vector<std::string> keys = DeclaredKeys(batch.get());
+    if (keys.size() == 1 && batch->count == batch->jobs.size()) {
+      return scheduler_.GatherReads(batch.get(), keys.front());
+    }
+  }
+  Start(std::move(batch));
+}
+
+// The keys that the batch reads first, if the table of commands tells them all.
+// Then it also ends the batch about where an evaluation would.
+std::vector<std::string> Executor::DeclaredKeys(Batch* batch) const {
+  std::vector<std::string> keys;
+  absl::flat_hash_set<std::string> seen;  // all but the first
+  const auto add = [&](std::string key) {
+    if (!key.empty() &&
+        (keys.empty() || (key != keys[0] && seen.insert(key).second))) {
+      keys.push_back(std::move(key));
+    }
+  };
+  add(batch->jobs.front().first_key);
+  size_t count = 0;
+  for (size_t bytes = 0; count < batch->count && keys.size() < kBatchKeys &&
+                         bytes < kBatchWrittenBytes;
+       ++count) {
+    const Job& job = batch->jobs[count];
+    if (job.reply) continue;
+    for (const WatchedKey& watched : job.watched) add(watched.key);
+    for (const Call& call : job.calls) {
+      if (!ForEachDeclaredKey(services_.options, *job.identity, call, add))
+        return {};
+      bytes += BytesOf(call.arguments);
+    }
+  }
+  if (keys.size() > services_.options.max_keys()) return {};
+  batch->count = count;
+  return keys;
 }
 
 void Executor::Start(BatchPtr batch) {
+  if (batch->first_read.empty() && !deadlines_.HasPassed(*batch)) {
+    std::vector<std::string> keys = DeclaredKeys(batch.get());
+    if (!keys.empty() && batch->NeedsPlace())
+      return Place(std::move(batch), std::move(keys));
+    batch->first_read = std::move(keys);
+  }
   std::make_shared<BatchAttempt>(&attempts_, std::move(batch))->Run();
 }
 
 void Executor::TakeStep(BatchPtr batch, Outcome outcome) {
   if (outcome.kind == Outcome::Kind::kConflict) ++batch->conflicts;
+  if (outcome.kind == Outcome::Kind::kUnavailable)
+    batch->obstacle = "a group with one of its keys did not respond";
   switch (NextStep(outcome.kind, {batch->count == 1, batch->is_shared(),
                                   services_.options.HasCollections()})) {
     case Step::kReplyWithError:
@@ -69,6 +120,8 @@ void Executor::TakeStep(BatchPtr batch, Outcome outcome) {
 
 void Executor::Place(BatchPtr batch, std::vector<std::string> keys) {
   const Lane lane = router_.Place(batch.get(), keys);
+  batch->has_connections = lane.kind != Lane::Kind::kNone &&
+                           !absl::c_all_of(batch->current(), HasReceipts);
   const bool admitted = scheduler_.Admit(batch.get(), lane, keys);
   if (admitted && batch->place == Batch::Place::kHere) {
     batch->first_read = std::move(keys);
@@ -134,7 +187,7 @@ void Executor::SplitByOwner(BatchPtr batch) {
     const auto own = std::make_move_iterator(&jobs[first]);
     auto alone = std::make_unique<Batch>(
         std::vector<Job>(own, own + static_cast<ptrdiff_t>(size)));
-    alone->obstacle = "a group with one of its keys did not respond";
+    alone->obstacle = batch->obstacle;
     scheduler_.StartAlone(std::move(alone));
   });
   Continue(std::move(batch), {});

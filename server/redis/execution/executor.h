@@ -20,7 +20,7 @@ namespace kv739::redis {
 class Executor {
  public:
   // It uses the backend, the options and the budget of `services`.
-  Executor(Services* services, ScriptPool* pool);
+  Executor(Services* services, ScriptPool* pool, ScriptPool* readers);
 
   // The jobs have the same identity. The owner is called later, and submits
   // nothing until all of them are answered or handed back. Without `time`, they
@@ -31,6 +31,7 @@ class Executor {
  private:
   using Owners = std::vector<std::shared_ptr<JobOwner>>;
 
+  std::vector<std::string> DeclaredKeys(Batch* batch) const;
   void Start(BatchPtr batch);
   void TakeStep(BatchPtr batch, Outcome outcome);
   void Place(BatchPtr batch, std::vector<std::string> keys);

@@ -83,7 +83,7 @@ inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
     case kDeferredStepRejected:
       return Step::kReadAllKeys;
     case kNoMemory:
-      return Step::kWaitForMemory;
+      return batch.is_shared ? Step::kSplitByOwner : Step::kWaitForMemory;
     case kRejected:
       return batch.has_one_job ? Step::kReplyWithError : Step::kHalve;
     case kUnavailable:

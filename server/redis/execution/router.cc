@@ -36,6 +36,7 @@ Lane Router::Place(Batch* batch, const std::vector<std::string>& keys) {
                 })};
   };
   if (const std::optional<raft::GroupId> group = batch->terms().led_here) {
+    batch->led_here = group;
     return lane(Lane::Kind::kAtLeader, *group);
   }
   const Identity& identity = *batch->identity();
@@ -47,6 +48,14 @@ Lane Router::Place(Batch* batch, const std::vector<std::string>& keys) {
     return {};
   }
   const raft::GroupId group = GroupOf(map.get(), *first);
+  // Otherwise it needs the receipts of a forwarded batch even here. They let a
+  // commit give up early on another group, and a pop learn its outcome alone.
+  if (map->groups.size() == 1 && !MayPop(*batch) && options_.leads &&
+      options_.leads(group)) {
+    backend_->NoteLeadership(group);
+    batch->led_here = group;
+    return lane(Lane::Kind::kAtLeader, group);
+  }
   if (const auto pause = declined_until_.find(group);
       pause != declined_until_.end()) {
     if (backend_->MonotonicTime() < pause->second) return {};

@@ -36,6 +36,12 @@ bool Scheduler::Admit(Batch* batch, const Lane& lane,
   return false;
 }
 
+void Scheduler::GatherReads(Batch* batch, const std::string& key) {
+  if (!TakeTurn(batch, &batch->turn, {Lane::Kind::kReads}, {key})) return;
+  batch->turn->waiting.push_back(std::move(batch->jobs));
+  backend_->AtEndOfTurn([this, turn = batch->turn] { End(turn.get()); });
+}
+
 bool Scheduler::TakeTurn(Batch* batch, std::shared_ptr<Turn>* held,
                          const Lane& lane, absl::Span<const std::string> keys) {
   QueueKey wanted{lane, CredentialsOf(*batch->identity())};
@@ -83,7 +89,7 @@ void Scheduler::Continue(const Batch& ended, BatchPtr rest) {
 
 void Scheduler::EndTurn(const Batch& ended, size_t expected) {
   if (ended.turn == nullptr) return;
-  if (ended.place != Batch::Place::kForwarded || expected <= 1 ||
+  if (!ended.has_connections || expected <= 1 ||
       ended.turn->waiting.size() >= expected) {
     return End(ended.turn.get());
   }

@@ -24,7 +24,13 @@ namespace kv739::redis {
 // A way to a group, which all keys of the group share.
 struct Lane {
   // Pops wait longer for their outcome, which should not delay other jobs.
-  enum class Kind : uint8_t { kNone, kToLeader, kPopsToLeader, kAtLeader };
+  enum class Kind : uint8_t {
+    kNone,
+    kToLeader,
+    kPopsToLeader,
+    kAtLeader,
+    kReads
+  };
   Kind kind = Kind::kNone;
   raft::GroupId group;
   bool has_other_groups = false;  // which may be lost
@@ -59,6 +65,9 @@ class Scheduler {
   // Returns false if it has moved the jobs to a queue instead.
   bool Admit(Batch* batch, const Lane& lane,
              const std::vector<std::string>& keys);
+  // Starts the jobs at the end of the listener's turn, together with all others
+  // that only read this key.
+  void GatherReads(Batch* batch, const std::string& key);
   // Starts the jobs of one owner, which wait for no others.
   void StartAlone(BatchPtr batch);
   // Starts the next jobs of a batch that has ended.

@@ -20,6 +20,7 @@
 #include "kv/collection/collection.h"
 #include "kv/request/request.h"
 #include "kv/request/transaction.h"
+#include "server/base/replica_values.h"
 #include "server/redis/protocol/reply.h"
 #include "server/request/dispatcher.h"
 
@@ -49,6 +50,9 @@ struct EngineOptions {
   std::function<uint64_t(absl::string_view)> count_receivers = {};
   // A server runs another's batches only if these are equal.
   std::string settings = {};
+  // Of this server. Both may be empty.
+  server::ReplicaReader read_replica = {};
+  std::function<bool(raft::GroupId)> leads = {};
 
   bool HasCollections() const {
     return !map || map()->feature_level >= kv::kCollectionLevel;
@@ -99,6 +103,8 @@ class Backend {
   // This server leads the group, so requests need not try another one first.
   virtual void NoteLeadership(raft::GroupId /*group*/) {}
   virtual void Post(Task task) = 0;  // any thread
+  // Once the commands that have arrived together are submitted.
+  virtual void AtEndOfTurn(Task task) { Post(std::move(task)); }
   virtual void After(absl::Duration delay, Task task) = 0;
   virtual absl::Duration MonotonicTime() const = 0;  // any thread
   virtual absl::Time WallTime() const = 0;           // any thread

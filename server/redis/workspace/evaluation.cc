@@ -9,10 +9,7 @@
 namespace kv739::redis {
 namespace {
 
-// A batch takes no further job beyond these. They are well below the limits of
-// a transaction, so that the last job seldom exceeds those.
-constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
-constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
+// Like those in the header, these end a batch.
 constexpr size_t kBatchMissingKeys = 2048;  // with pages
 constexpr size_t kBatchReplyBytes = 4 << 20;
 // Then other connections get their turn on the thread.

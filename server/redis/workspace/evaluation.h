@@ -14,6 +14,11 @@
 
 namespace kv739::redis {
 
+// A batch takes no further job beyond these. They are well below the limits of
+// a transaction, so that the last job seldom exceeds those.
+inline constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
+inline constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
+
 struct Evaluation {
   std::vector<std::string> replies;  // of the first jobs
   size_t reply_bytes = 0;

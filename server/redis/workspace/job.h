@@ -25,6 +25,7 @@ namespace kv739::redis {
 
 class KeyContext;
 class JobOwner;
+struct Command;
 
 // A popped element that the cluster holds until the client has received it.
 struct HeldElement {
@@ -67,7 +68,8 @@ struct Call {
   std::string reply;
   uint64_t seed = 0;  // the same for each pass
   bool needs_values = true;
-  bool adds = false;  // it may store more than it removes
+  bool adds = false;                 // it may store more than it removes
+  const Command* command = nullptr;  // its row, if it has one
   // These are set only outside MULTI and scripts.
   std::shared_ptr<Attempt> attempt;
   std::optional<uint64_t> removed;  // by the earlier parts of a large removal

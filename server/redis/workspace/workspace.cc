@@ -80,7 +80,11 @@ void Workspace::Fetch(Item& item) {
 
 bool Workspace::AwaitPages() {
   if (missing_.empty()) return true;
-  if (!loader_ || HasTooManyKeys() || !loader_()) return false;
+  // Earlier commands may have deferred their use of a key that is missing now.
+  if (!loader_ || HasTooManyKeys() ||
+      (may_defer_ && missing_.size() > missing_pages_.size()) || !loader_())
+    return false;
+  clock_read_at_ = absl::InfiniteDuration();  // waiting is not work
   for (const std::string& key : std::exchange(missing_, {})) {
     const auto entry = entries_.find(key);
     if (entry != entries_.end()) entry->second.fetched = &fetched_.at(key);
@@ -97,10 +101,11 @@ const KeyState* Workspace::Require(Item& item) {
 
 const std::string* Workspace::FindPage(const std::string& key) {
   static const auto* const absent = new std::string;
-  const auto page = fetched_.find(key);
-  if (page != fetched_.end()) {
-    return page->second.value ? &page->second.value->string : absent;
-  }
+  const auto found = fetched_.find(key);
+  const KeyState* page = found == fetched_.end() ? nullptr : &found->second;
+  if (page == nullptr && page_reader_ && !missing_pages_.contains(key))
+    page = page_reader_(key);
+  if (page != nullptr) return page->value ? &page->value->string : absent;
   if (missing_pages_.insert(key).second) missing_.push_back(key);
   return nullptr;
 }

@@ -7,7 +7,8 @@
 // transaction reads the key, and a second pass over its results computes the
 // replies.
 //
-// A pass that runs scripts has a loader instead, and waits for each key.
+// A pass on another thread has a loader, and waits for what it lacks. If it may
+// defer, it waits only for pages.
 //
 // Keys are stored keys. The empty one stands for a key that cannot exist.
 #ifndef KV739_SERVER_REDIS_WORKSPACE_WORKSPACE_H_
@@ -95,6 +96,11 @@ class Workspace final : private kv::PageSource {
   void SetLoader(absl::AnyInvocable<bool()> loader) {
     loader_ = std::move(loader);
   }
+  // It adds one page to the fetched keys, and returns it, or null.
+  void SetPageReader(
+      absl::AnyInvocable<const KeyState*(const std::string&)> reader) {
+    page_reader_ = std::move(reader);
+  }
   // True unless keys are still missing.
   bool AwaitPages() override;
   // Of a collection, or that the pass is late.
@@ -181,6 +187,7 @@ class Workspace final : private kv::PageSource {
   const size_t max_keys_;
   const size_t max_bytes_;
   absl::AnyInvocable<bool()> loader_;
+  absl::AnyInvocable<const KeyState*(const std::string&)> page_reader_;
   std::shared_ptr<const kv::ClusterMap> map_;  // once it is needed
   const Backend* clock_ = nullptr;
   size_t work_ = 0;  // since the clock was read

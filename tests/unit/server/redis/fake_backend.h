@@ -77,6 +77,7 @@ class FakeBackend : public Backend {
                                                     : time += time_per_reading;
   }
   absl::Time WallTime() const override {
+    ++wall_clock_readings;
     return absl::FromUnixSeconds(2'000'000'000) + time;
   }
 
@@ -104,6 +105,7 @@ class FakeBackend : public Backend {
   // May change or reject a write, as a leader does.
   std::function<absl::Status(kv::Request*)> before_write;
   mutable absl::Duration time;
+  mutable size_t wall_clock_readings = 0;
   absl::Duration time_per_reading;  // so that computing takes time
 
  private:

@@ -28,6 +28,7 @@ TEST(NextStepTest, FollowsItsTable) {
       {kReceiptRejected, shared, Step::kSettle},
       {kDeferredStepRejected, one, Step::kReadAllKeys},
       {kNoMemory, one, Step::kWaitForMemory},
+      {kNoMemory, shared, Step::kSplitByOwner},
       {kRejected, {}, Step::kHalve},
       {kRejected, one, Step::kReplyWithError},
       {kRepliesTooLarge, one, Step::kFail},

@@ -1,7 +1,7 @@
 // Sessions on a FakeBackend. Replies are compared as text, with a space for
 // each line break. A script is a list of commands, separated by ";", and
 // returns the reply to the last one; the script "stop" hits a limit after them.
-// "work" takes a second.
+// "require" does so if the last reply was 0. "work" takes a second.
 #ifndef KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_
 #define KV739_TESTS_UNIT_SERVER_REDIS_SESSION_FIXTURE_H_
 
@@ -58,7 +58,10 @@ class FakeScripts : public ScriptPool,
                                   CallCommand call) override {
     std::string reply;
     for (const absl::string_view line : absl::StrSplit(script.body, ';')) {
-      if (line == "stop") return absl::AbortedError("ERR stopped");
+      if (line == "stop" || (line == "require" && reply == ":0\r\n")) {
+        return absl::AbortedError("ERR stopped");
+      }
+      if (line == "require") continue;
       if (line == "work") backend_->time += absl::Seconds(1);
       reply = call(Arguments(absl::StrSplit(line, ' ')), protocol);
     }
@@ -126,7 +129,7 @@ class TestConnection : public Session::Output {
 // A listener without sockets.
 struct TestServer {
   explicit TestServer(FakeBackend* backend, const EngineOptions& options = {})
-      : pool(backend), services(backend, &pool, options) {}
+      : pool(backend), services(backend, &pool, options, &pool) {}
   std::unique_ptr<TestConnection> Connect(server::Caller caller = nullptr) {
     return std::make_unique<TestConnection>(&services, std::move(caller));
   }
