@@ -8,7 +8,7 @@ readonly SERVER=$PWD/$BUILD/server/kv739d
 readonly COMMAND=$PWD/$BUILD/client/command/kv739
 readonly USER_NAME=operator  # who the certificate of the command is for
 # Not resp= in the cluster file, which programs of earlier versions cannot read.
-readonly REDIS_SETTINGS='redis.enabled: true'
+readonly REDIS_SETTINGS='redis: {enabled: true, sentinel: true}'
 readonly UP_TIMEOUT_S=60
 readonly DOWN_TIMEOUT_S=60
 

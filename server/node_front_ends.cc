@@ -165,6 +165,11 @@ absl::Status NodeFrontEnds::StartRedis() {
        std::bind_front(&Host::ReadReplica, replication_->host()),
        [this](raft::GroupId group) {
          return replication_->host()->LeaderOf(group) == self_.id;
+       },
+       [this] {
+         return replication_->readiness()
+             ->Poll(replication_->readiness_sources(), MonotonicTime())
+             .empty();
        }});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);

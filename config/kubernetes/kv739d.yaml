@@ -9,6 +9,7 @@ tls.revoked: /etc/kv739/tls/revoked.crl
 http.name: [kv739, kv739.kv739, kv739.kv739.svc, kv739.kv739.svc.cluster.local]
 redis:
   enabled: true
+  sentinel: true
 server:
   forward_grpc: true
   idle_when_removed: true

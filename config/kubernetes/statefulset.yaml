@@ -88,6 +88,7 @@ spec:
             - {name: https, containerPort: 8080}
             - {name: metrics, containerPort: 9090}
             - {name: redis, containerPort: 6379}
+            - {name: sentinel, containerPort: 26379}
           # /livez succeeds while a server waits for DNS or for the others, or
           # loads its data. Only /readyz depends on other servers.
           startupProbe:

@@ -54,7 +54,8 @@ Slot TagSlotOf(absl::string_view key);
 //  11  collections, long keys, reservations, and waiting for a collection
 //  12  Redis batches run at the leader, and their commits carry receipts
 //  13  reports have a server's credit of disk space; a part of a transaction
-//      says whether it adds data; blind deletes
+//      says whether it adds data; blind deletes; consumer groups, held members
+//      of sorted sets, and sharded channels
 inline constexpr uint32_t kFeatureLevel = 13;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
@@ -70,6 +71,7 @@ inline constexpr uint32_t kPeekLevel = 10;
 inline constexpr uint32_t kCollectionLevel = 11;
 inline constexpr uint32_t kRedisBatchLevel = 12;
 inline constexpr uint32_t kLedgerLevel = 13;
+inline constexpr uint32_t kQueueLevel = 13;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -1,6 +1,7 @@
 // A list, set, large hash, sorted set or stream: a counted B+tree of pages,
 // whose root is the value of its key (docs/internals/collections.md). A sorted
-// set has two trees. An element is an `order` to search by, and `data`.
+// set has two trees, and so has a stream with consumer groups. An element is an
+// `order` to search by, and `data`.
 //
 // It only computes. An operation that needs a page which its PageSource lacks
 // asks for it and has no effect, or returns a wrong result. The caller must
@@ -49,7 +50,7 @@ class PageSource {
 
 class Collection {
  public:
-  enum Tree : uint8_t { kMain = 0, kByScore = 1 };
+  enum Tree : uint8_t { kMain = 0, kByScore = 1, kGroups = 1 };
   // False ends the visit. It must not change this collection.
   using Visitor =
       absl::FunctionRef<bool(absl::string_view order, absl::string_view data)>;
@@ -73,8 +74,20 @@ class Collection {
   uint64_t size() const { return root_.header.size; }
   uint64_t seed() const { return root_.seed; }
   uint64_t element_bytes() const { return root_.element_bytes; }
-  const std::string& last_id() const { return root_.last_id; }  // of a stream
-  void set_last_id(std::string id);
+
+  // Of a stream. Its counts follow its last id, where earlier versions ignore
+  // them.
+  std::string last_id() const { return root_.last_id.substr(0, kIdBytes); }
+  absl::string_view counts() const {
+    return absl::ClippedSubstr(root_.last_id, kIdBytes);
+  }
+  void set_last_id(std::string id) { SetStreamState(std::move(id), counts()); }
+  void set_counts(absl::string_view counts) {
+    SetStreamState(last_id(), counts);
+  }
+  bool has_groups() const {
+    return type() == ValueType::kStream && trees_[kGroups].size() > 0;
+  }
 
   // The rank of the first element that is not below `order`, or is above it.
   uint64_t LowerBound(Tree tree, absl::string_view order);
@@ -86,7 +99,7 @@ class Collection {
   // The caller keeps the elements in order. `data` has at most kMaxValueBytes.
   void Insert(Tree tree, uint64_t rank, absl::string_view order,
               std::string data);
-  void Replace(uint64_t rank, std::string data);
+  void Replace(uint64_t rank, std::string data, Tree tree = kMain);
   void Erase(Tree tree, uint64_t rank, uint64_t count = 1);
   // How many elements at the start of `span` can be erased with about 16 MiB of
   // reads and 4 MiB of writes. At least one, unless it is empty.
@@ -109,6 +122,8 @@ class Collection {
   size_t written_bytes() const { return written_bytes_; }
 
  private:
+  static constexpr size_t kIdBytes = 16;
+
   using Node = TreeNode;
   using Entry = Node::Entry;
   // The trees follow it, after their number.
@@ -133,6 +148,7 @@ class Collection {
   enum class Edge : uint8_t { kNone, kFront, kBack };
 
   // In collection_pages.cc.
+  void SetStreamState(std::string id, absl::string_view counts);
   std::string KeyOf(uint64_t page) const;
   size_t BytesToDeletePage() const;
   const std::string* ReadPage(uint64_t page, bool waits);

@@ -23,9 +23,9 @@ void Collection::Insert(Tree tree, uint64_t rank, absl::string_view order,
   });
 }
 
-void Collection::Replace(uint64_t rank, std::string data) {
-  if (rank >= size()) return;
-  Edit(kMain, rank, Edge::kNone, [&](Node& leaf, size_t at) {
+void Collection::Replace(uint64_t rank, std::string data, Tree tree) {
+  if (rank >= trees_[tree].count()) return;
+  Edit(tree, rank, Edge::kNone, [&](Node& leaf, size_t at) {
     const std::string order(leaf[at].order);
     EraseElements(leaf, at, 1);
     InsertElement(leaf, at, order, std::move(data));
@@ -102,7 +102,7 @@ void Collection::Clear() {
 
 void Collection::CopyFrom(Collection& other, size_t max_bytes) {
   root_.seed = other.root_.seed;
-  set_last_id(other.root_.last_id);
+  SetStreamState(other.last_id(), other.counts());
   for (size_t n = 0; n < trees_.size(); ++n) {
     const auto tree = static_cast<Tree>(n);
     other.Visit({tree}, [&](absl::string_view order, absl::string_view data) {

@@ -23,7 +23,8 @@ Collection::Collection(PageSource* pages, std::string key, ValueType type,
       new_id_((random >> 2 << 1) + kFirstCollectionId + IsPageKey(key_)) {
   root_.header.type = type;
   root_.seed = random >> 32;
-  trees_.resize(type == ValueType::kSortedSet ? 2 : 1);
+  trees_.resize(
+      type == ValueType::kSortedSet || type == ValueType::kStream ? 2 : 1);
 }
 
 void Collection::Load(absl::string_view root) {
@@ -31,16 +32,20 @@ void Collection::Load(absl::string_view root) {
   Root stored;
   uint64_t count = 0;
   std::vector<Node> trees(trees_.size());
+  const bool is_stream = type() == ValueType::kStream;
   const auto read_tree = [&](Node& top) {
     if (!top.ReadFrom(&in)) return false;
     top.Own();
-    return top.count() == stored.header.size;
+    return top.count() == stored.header.size ||
+           (is_stream && &top != trees.data());
   };
   if (!ReadFields(&in, &stored) || stored.header.type != type() ||
       (stored.header.id != 0 &&
        RootOfPage(PageKey(OwnerOfKey(key_), stored.header.id, 0)) != key_) ||
-      !in.Varint(&count) || count != trees.size() ||
-      !std::ranges::all_of(trees, read_tree) || !in.done()) {
+      !in.Varint(&count) ||
+      (count != trees.size() && (!is_stream || count != 1)) ||
+      !std::all_of(trees.data(), trees.data() + count, read_tree) ||
+      !in.done()) {
     return Damaged("its root is malformed");
   }
   root_ = std::move(stored);
@@ -48,15 +53,19 @@ void Collection::Load(absl::string_view root) {
   stored_pages_ = root_.last_page;
 }
 
-void Collection::set_last_id(std::string id) {
+void Collection::SetStreamState(std::string id, absl::string_view counts) {
+  if (!counts.empty()) id.resize(kIdBytes);
+  absl::StrAppend(&id, counts);
   root_.last_id = std::move(id);
   changed_ = true;
 }
 
 std::string Collection::EncodeRoot() const {
   std::string root = EncodeFields(root_);
-  AppendVarint(&root, trees_.size());
-  for (const Node& top : trees_) top.AppendTo(&root);
+  const size_t count =
+      type() == ValueType::kStream && !has_groups() ? 1 : trees_.size();
+  AppendVarint(&root, count);
+  for (size_t n = 0; n < count; ++n) trees_[n].AppendTo(&root);
   return root;
 }
 
@@ -137,7 +146,7 @@ uint64_t Collection::NewPage() {
 uint64_t Collection::AddNode(Node node) {
   const uint64_t page = NewPage();
   NoteWrite(page, node.bytes());
-  nodes_.emplace(page, std::move(node));
+  nodes_[page] = std::move(node);
   return page;
 }
 

@@ -3,7 +3,9 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "kv/collection/consumer_groups.h"
 #include "kv/collection/members.h"
 #include "kv/request/hash_value.h"
 #include "kv/request/transaction.h"
@@ -32,13 +34,17 @@ std::string ElementProblem(ValueType type, const Element& element) {
   size_t bytes = 0;
   for (const std::string& word : element) bytes += word.size();
   if (type == ValueType::kStream) {
+    if (IsStateElement(element)) return "";
     if (words < 3 || words % 2 == 0 || !StreamId::Parse(element[0])) {
       return "an element of a stream is an id, and fields with their values";
     }
     bytes = EncodeWords(absl::MakeSpan(element).subspan(1)).size();
   } else if (type == ValueType::kSortedSet) {
-    if (words != 2 || !ParseScore(element[1])) {
-      return "an element of a zset is a member and a score";
+    if (words != 2) return "an element of a zset is a member and a score";
+    if (!ParseScore(element[1])) {
+      return absl::StrCat("the score '",
+                          absl::CHexEscape(element[1].substr(0, 40)),
+                          "' of a zset's member is not a number");
     }
     bytes = element[0].size() + sizeof(double);
   } else if (words != (type == ValueType::kLargeHash ? 2 : 1)) {
@@ -57,6 +63,8 @@ void AddElement(Collection& all, const Element& element) {
     PutScore(all, element[0], ParseScore(element[1]).value_or(0));
   } else if (all.type() != ValueType::kStream) {
     PutMember(all, element[0], element.size() > 1 ? element[1] : "");
+  } else if (IsStateElement(element)) {
+    AddStateElement(all, element);
   } else if (const std::string id =
                  StreamId::Parse(element[0]).value_or(StreamId()).Order();
              id > all.last_id()) {

@@ -21,7 +21,7 @@
 namespace kv739::kv {
 
 // A list's element; a set's member; a field and its value; a member and its
-// score; or a stream's id, fields and values.
+// score; or a stream's id, fields and values, or a StateElement.
 using Element = std::vector<std::string>;
 
 // Whether a collection may have this key.

@@ -125,6 +125,10 @@ double ScoreOfValue(absl::string_view value) {
                                                       : ~bits);
 }
 
+std::string ValueOfScore(double score) {
+  return OrderOfNumber(SortableScore(score));
+}
+
 std::optional<double> FindScore(Collection& all, absl::string_view member) {
   const std::optional<std::string> value = FindMember(all, member);
   return value ? std::optional(ScoreOfValue(*value)) : std::nullopt;
@@ -132,7 +136,7 @@ std::optional<double> FindScore(Collection& all, absl::string_view member) {
 
 void PutScore(Collection& all, absl::string_view member, double score) {
   const MemberPlace place = PlaceOfMember(all, member);
-  const std::string value = OrderOfNumber(SortableScore(score));
+  const std::string value = ValueOfScore(score);
   if (place.value == value) return;
   if (place.value) {
     all.Erase(Collection::kByScore,
@@ -228,6 +232,14 @@ std::string StreamId::Order() const {
 
 std::string StreamId::ToString() const {
   return absl::StrCat(ms, "-", sequence);
+}
+
+StreamCounts StreamCounts::Of(const Collection& stream) {
+  return DecodeFields<StreamCounts>(stream.counts()).value_or(StreamCounts());
+}
+
+void StreamCounts::StoreIn(Collection& stream) const {
+  stream.set_counts(EncodeFields(*this));
 }
 
 std::string EncodeWords(absl::Span<const std::string> words) {

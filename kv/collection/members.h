@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -41,6 +42,7 @@ uint64_t ScanMembers(Collection& all, uint64_t cursor, uint64_t count,
 // ---- sorted sets ----
 
 double ScoreOfValue(absl::string_view value);  // that a MemberVisitor gets
+std::string ValueOfScore(double score);
 std::optional<double> FindScore(Collection& all, absl::string_view member);
 void PutScore(Collection& all, absl::string_view member, double score);
 bool EraseScored(Collection& all, absl::string_view member);
@@ -68,6 +70,19 @@ struct StreamId {
   std::string ToString() const;
   // NOLINTNEXTLINE(modernize-use-nullptr): a false finding of clang-tidy 14
   auto operator<=>(const StreamId&) const = default;
+};
+
+// What XINFO tells of the entries that a stream no longer has.
+struct StreamCounts {
+  static StreamCounts Of(const Collection& stream);
+  void StoreIn(Collection& stream) const;
+
+  uint64_t removed = 0;
+  StreamId highest_deleted;  // by XDEL
+  static auto Fields(auto& self) {
+    return std::tie(self.removed, self.highest_deleted.ms,
+                    self.highest_deleted.sequence);
+  }
 };
 
 std::string EncodeWords(absl::Span<const std::string> words);

@@ -117,6 +117,8 @@ struct Settings {
   bool redis_enabled = false;
   std::string redis_host = "auto";
   uint32_t redis_port = 0;
+  bool redis_sentinel = false;
+  std::string redis_sentinel_host = "auto";
   bool redis_remote_writes = false;
   bool redis_trust_local = true;
   bool redis_allow_flush = false;

@@ -262,6 +262,12 @@ std::vector<Setting> MakeTable() {
     {"redis", "port", Number(&S::redis_port, Unit::kNone, 0, 65'535),
      "Port to accept Redis clients on. 0: resp= in the cluster file. If it has\n"
      "none, 6379 for a host's first server, 6380 for the second, and so on."},
+    {"redis", "sentinel", BoolSetting{&S::redis_sentinel},
+     "Answer as a Redis Sentinel on the Redis port plus 20000, such as 26379. A\n"
+     "server that is ready names itself as the master, under any name."},
+    {"redis", "sentinel_host", HostSetting{&S::redis_sentinel_host},
+     "The host that this server's sentinel names. auto: the address that the client\n"
+     "has connected to. Set it behind NAT, and for clients that verify a TLS name."},
     {"redis", "remote_writes", BoolSetting{&S::redis_remote_writes},
      "Accept writes without credentials from Redis clients on other hosts."},
     {"redis", "trust_local", BoolSetting{&S::redis_trust_local},
@@ -271,7 +277,7 @@ std::vector<Setting> MakeTable() {
      "Accept FLUSHALL, and FLUSHDB in database 0. They delete the keys of every\n"
      "program that uses the cluster."},
     {"redis", "hold_popped", BoolSetting{&S::redis_hold_popped},
-     "Keep an element of BLPOP, BRPOP or BLMPOP until the client has received it.\n"
+     "Keep the element of a blocking pop until the client has received it.\n"
      "The death of a server then cannot lose it, but may deliver it twice."},
     {"redis", "exec_error_array", BoolSetting{&S::redis_exec_error_array},
      "If an EXEC fails as a whole, reply with the error once for each command.\n"

@@ -30,8 +30,9 @@ class Service : public Services {
                  &hand_overs_, &broker_,         std::move(given)},
         scripts_(backend, pool, options),
         executor_(this, pool, readers) {
-    options.count_receivers = [this](absl::string_view channel) {
-      return broker_.subscriptions().CountReceivers(channel);
+    options.count_receivers = [this](absl::string_view channel, bool sharded) {
+      return broker_.subscriptions().CountReceivers(sharded ? kShard : kChannel,
+                                                    channel);
     };
   }
   Service(const Service&) = delete;

@@ -28,6 +28,7 @@ kv739_redis_test(redis_messages integration messages.py)
 kv739_redis_test(redis_collections integration stored_collections.py)
 kv739_redis_test(redis_large_hashes integration large_hashes.py)
 kv739_redis_test(redis_listener integration listener.py)
+kv739_redis_test(redis_sentinel integration sentinel.py)
 set_tests_properties(redis_differential_long redis_faults_long PROPERTIES TIMEOUT 1800)
 
 # Unchanged clients, against redis-server and then kv739.

@@ -104,8 +104,26 @@ def canonical(name: bytes, reply: Reply) -> Reply:
             return without_identity(list(zip(reply[::2], reply[1::2])))
         case b"HELLO", resp.Map(pairs):
             return resp.Map(without_identity(pairs))
+        case b"XPENDING", [[_, _, int(), int()], *_]:
+            return [[id, consumer, deliveries] for id, consumer, _, deliveries in reply]
+        case b"XINFO", _:
+            return without_times(reply)
         case b"TIME", [bytes(seconds), bytes(microseconds)]:
             return [seconds.isdigit(), microseconds.isdigit()]
+    return reply
+
+
+def without_times(reply: Reply) -> Reply:
+    """Also without the fields that describe the memory of Redis."""
+    match reply:
+        case resp.Map(pairs):
+            return "map", without_times([part for pair in pairs for part in pair])
+        case [bytes(), *_, int(), int()] if len(reply) < 5 and b"-" in reply[0]:
+            return reply[:-2] + reply[-1:]  # a pending entry
+        case list():
+            varying = (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes")
+            return [without_times(part) for name, part in zip([b"", *reply], reply)
+                    if name not in varying]
     return reply
 
 

@@ -37,8 +37,7 @@ DOCUMENTED: dict[str, tuple[str, str]] = {
     "a key is not empty": ("SET  1", "Error(text='ERR"),
     "a key has at most 4,096 bytes": (f"SET {'k' * 4097} 1", "Error(text='ERR"),
     "a value has at most 1,024,000 bytes": ("SETRANGE a 1024000 x", "Error(text='ERR"),
-    "there are no consumer groups":
-        ("XGROUP CREATE a g $ MKSTREAM", "Error(text=\"ERR unknown command"),
+    "there is no SORT": ("SORT a", "Error(text=\"ERR unknown command"),
     "a blocking command in a script returns at once, as in Redis 7.2":
         ("EVAL return(redis.call('blpop','a',0)) 0", "null"),
     "MULTI takes no command on all keys": ("MULTI; DBSIZE", "Error("),

@@ -74,7 +74,7 @@ class Faults(unittest.TestCase):
 
     def kill_leaders_and_move_slots(self) -> None:
         everything = [registers(), workloads.Transfers(), workloads.Snapshots(), workloads.Flags(),
-                      workloads.Counters(), workloads.Hashes()]
+                      workloads.Counters(), workloads.Hashes(), workloads.ConsumerGroup()]
         with (Load(self.cluster.redis_ports, everything, clients_each=3, pause_s=0.005) as load,
               concurrent.futures.ThreadPoolExecutor() as pool):
             load.wait_for_steps(5)

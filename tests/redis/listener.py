@@ -96,12 +96,12 @@ class Plain(Case):
         self.assert_error(client.call("SET", "k", b"x" * 1_024_001), "^ERR .*1024001.*1024000")
         self.assertEqual(client.call("SET", "k", b"x" * 1_024_000), OK)
         self.assertEqual(client.pipeline(*[("GET", "k")] * 20), [b"x" * 1_024_000] * 20)
-        self.assert_error(client.call("PFADD", "visitors", 1), "^ERR unknown command")
+        self.assert_error(client.call("GEOADD", "places", 1, 2, "here"), "^ERR unknown command")
 
         with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port}/metrics") as page:
             metrics = page.read().decode()
         for sample in ("kv739_redis_connections 1", "kv739_redis_commands_total 23",
-                       'kv739_redis_unknown_commands_total{command="pfadd"} 1'):
+                       'kv739_redis_unknown_commands_total{command="geoadd"} 1'):
             self.assertIn(f"\n{sample}\n", metrics)
         self.assertRegex(metrics, r'requests_total\{frontend="redis",status="ok"\} [1-9]')
 

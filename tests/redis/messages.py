@@ -28,14 +28,16 @@ def play(subscriber_port, publisher_port, seed):
             own = source.choice([
                 ["SUBSCRIBE", *some(CHANNELS)], ["UNSUBSCRIBE", *some(CHANNELS)],
                 ["PSUBSCRIBE", *some(PATTERNS)], ["PUNSUBSCRIBE", *some(PATTERNS)],
+                ["SSUBSCRIBE", *some(CHANNELS)], ["SUNSUBSCRIBE", *some(CHANNELS)],
                 ["PING", "text"], ["GET", "k"]])
             subscriber.send(resp.encode(*own))
             yield own, [subscriber.read() for _ in own[1:]]
-            publish = ["PUBLISH", source.choice(CHANNELS), step]
+            publish = [source.choice(["PUBLISH", "SPUBLISH"]), source.choice(CHANNELS), step]
             script = ["EVAL", "redis.call(unpack(ARGV))", 0]
             other = source.choice([
                 [publish], [script + publish], [["PUBSUB", "NUMSUB", *some(CHANNELS)]],
                 [["MULTI"], ["RPUSH", f"list{seed}", step], publish, ["EXEC"]],
+                [["PUBSUB", "SHARDNUMSUB", *some(CHANNELS)]], [["PUBSUB", "SHARDCHANNELS", "ab"]],
                 [["PUBSUB", "NUMPAT"]], [["PUBSUB", "CHANNELS", "ab"]]])
             yield other, publisher.pipeline(*other)
             publisher.call("PUBLISH", "end-of-step", "")
@@ -58,6 +60,13 @@ class Messages(unittest.TestCase):
                 for expected, actual in zip(list(play(redis, redis, seed)),
                                             list(play(port, port, seed)), strict=True):
                     self.assertEqual(actual, expected, f"seed {seed}")
+            with resp.Connection(port) as publisher, resp.Connection(port) as subscriber:
+                subscriber.call("SUBSCRIBE", "other")
+                for channel in range(60):
+                    publisher.call("PUBLISH", channel, "before")
+                    self.assertEqual(subscriber.call("SUBSCRIBE", channel)[0], b"subscribe")
+                    publisher.call("PUBLISH", channel, "after")
+                    self.assertEqual(subscriber.read()[2], b"after")
 
 
 if __name__ == "__main__":

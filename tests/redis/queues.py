@@ -3,6 +3,8 @@
 
 import contextlib
 import re
+import socket
+import struct
 import threading
 import unittest
 from collections.abc import Callable
@@ -57,6 +59,34 @@ class Queues(ThreeGroups):
         wait_for("a blocked client", lambda: before != observer.call(
             "INFO", "clients").partition(b"blocked_clients")[2])
         return connection
+
+    def test_a_job_that_was_read_stays_gone_after_a_reset(self) -> None:
+        client = self.connect(0)
+        client.call("RPUSH", "reset", *range(11))
+        for n in range(10):
+            with resp.Connection(self.cluster.redis_ports[0]) as worker:
+                worker.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER,
+                                         struct.pack("ii", 1, 0))
+                worker.call("PING")  # from now on, Linux delays its acknowledgements
+                self.assertEqual(worker.call("BLPOP", "reset", 0), [b"reset", b"%d" % n])
+
+    def test_a_job_that_was_not_sent_whole_comes_back(self) -> None:
+        worker = self.block(0, "BLPOP", "unsent", 0)
+        worker.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client = self.connect(1)
+        client.call("RPUSH", "unsent", b"x" * 1_000_000)
+        worker.socket.recv(1)
+        worker.close()
+        wait_for("the job", lambda: client.call("LLEN", "unsent") == 1)
+
+    def test_client_list_tells_subscribers_and_blocked_clients(self) -> None:
+        self.connect(3).call("SUBSCRIBE", "listed")
+        self.block(3, "BLPOP", "listed", 0)
+        client = self.connect(3)
+        self.assertEqual(re.findall(rb"flags=.", client.call("CLIENT", "LIST", "TYPE", "pubsub")),
+                         [b"flags=P"])
+        normal = client.call("CLIENT", "LIST", "TYPE", "normal")
+        self.assertEqual(set(re.findall(rb"flags=.", normal)), {b"flags=N", b"flags=b"})
 
     def test_contention_causes_no_error(self) -> None:
         taken: list[int] = []
@@ -175,12 +205,13 @@ class Queues(ThreeGroups):
         for n in range(500):
             subscriber.call("PSUBSCRIBE", f"*{'a' * 2000}b{n}")
         subscriber.call("PSUBSCRIBE", "a*")
+        neighbor.call("SUBSCRIBE", "last")
         self.assertIn("the limit is 4096", repr(client.call("PUBLISH", "a" * 4097, "")))
         client.pipeline(("MULTI",), *[("PUBLISH", "a" * 4096, n) for n in range(30)],
                         ("PUBLISH", "last", 30), ("EXEC",))
         self.assertEqual(subscriber.read()[3], b"0")
-        # This is too late if the server delivers all messages at once.
-        neighbor.call("SUBSCRIBE", "last")
+        # The last message comes first if the server delivers all of them at once.
+        self.assertEqual(neighbor.call("PING")[0], b"pong")
         self.assertEqual([int(subscriber.read()[3]) for _ in range(29)], list(range(1, 30)))
         self.assertEqual(neighbor.read()[2], b"30")
 

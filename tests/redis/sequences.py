@@ -27,6 +27,8 @@ FLOATS = ["0.1", "-2.5", "3.0", "1e3", "5e-20", "-0.0", ".5", "1.", "1e30", "1.1
 TEXTS = ["", "x", "hello world", b"\0", b"\r\n+OK\r\n", b"\xff\xfe", "it's \"so\"\\", "y" * 300]
 # Each time to live of a sequence is another multiple, so GT and LT have only one result.
 TTL_STEP_S = 1000
+# In Redis, these do not abort the EXEC of a client that watches the stream.
+GROUP_WRITES = {b"XGROUP", b"XREADGROUP", b"XACK", b"XCLAIM", b"XAUTOCLAIM", b"XSETID"}
 
 FORWARDERS = ["return redis.call(unpack(ARGV))", "return redis.pcall(unpack(ARGV))",
               "redis.setresp(3) return redis.pcall(unpack(ARGV))"]
@@ -93,7 +95,8 @@ COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n"
     SADD key element+; SADD key elements; SREM key element+; SCARD key; SISMEMBER key element
     SMISMEMBER key element+; SMEMBERS key; SSCAN key cursor whole_page; SMOVE key key element
     SINTER key+; SUNION key+; SDIFF key+; SINTERSTORE key key+; SUNIONSTORE key key+
-    SDIFFSTORE key key+; SRANDMEMBER key sample?; SPOP key none_or_all""",
+    SDIFFSTORE key key+; SRANDMEMBER key sample?; SPOP key none_or_all
+    SINTERCARD counted_keys limit_option?""",
     "zset": """
     ZADD key zadd_option? zadd_option? scored+; ZADD key scored+; ZADD key all_scored
     ZREM key element+; ZCARD key; ZSCORE key element; ZMSCORE key element+
@@ -108,13 +111,32 @@ COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n"
     ZRANGEBYLEX lex name_bound name_bound range_option?; ZREMRANGEBYLEX lex name_bound name_bound
     ZREVRANGEBYLEX lex name_bound name_bound range_option?
     ZRANGE lex name_bound name_bound BYLEX range_option?; ZRANDMEMBER key sample?
-    ZRANDMEMBER key sample WITHSCORES""",
+    ZRANDMEMBER key sample WITHSCORES; ZMPOP counted_keys extreme count_option?
+    BZMPOP timeout counted_keys extreme count_option?; ZINTERCARD counted_keys limit_option?
+    ZUNION counted_keys combining? with_scores?; ZINTER counted_keys combining? with_scores?
+    ZDIFF counted_keys with_scores?; ZDIFFSTORE key counted_keys
+    ZRANGESTORE key key index index range_option?
+    ZRANGESTORE key key bound bound BYSCORE range_option?""",
     "stream": """
     XADD key trimming? new_id entry+; XADD key new_id entry; XADD key NOMKSTREAM new_id entry
     XADD key new_id name long_text; XLEN key; XDEL key id+; XTRIM key trimming
     XRANGE key id_bound id_bound count_option?; XREVRANGE key id_bound id_bound count_option?
     XREAD count_option? STREAMS key id; XREAD STREAMS key key id id
     XREAD blocking STREAMS key id""",
+    "group": """
+    XADD stream new_id entry; XADD stream new_id entry; XADD stream new_id entry; XDEL stream id+
+    XADD stream new_id name long_text; XTRIM stream trimming; XACK stream group id+
+    XGROUP CREATE stream group position MKSTREAM; XGROUP CREATE stream group position entries_read?
+    XGROUP SETID stream group position entries_read?; XGROUP group_change
+    XREADGROUP GROUP group consumer count_option? STREAMS stream group_cursor
+    XREADGROUP GROUP group consumer count_option? STREAMS stream group_cursor
+    XREADGROUP GROUP group consumer no_ack? STREAMS stream stream group_cursor group_cursor
+    XREADGROUP GROUP group consumer blocking STREAMS stream group_cursor
+    XPENDING stream group; XPENDING stream group idle? id_bound id_bound count consumer?
+    XCLAIM stream group consumer idle_time id+ claim_option? claim_option?
+    XAUTOCLAIM stream group consumer idle_time id_bound count_option? just_id?
+    XINFO GROUPS stream; XINFO CONSUMERS stream group; XINFO STREAM stream full?
+    XSETID stream id stream_count?""",
     "hash": """
     HSET key element value; HSET key entries; HSETNX key element value; HGET key element
     HMGET key element+; HGETALL key; HDEL key element+; HLEN key; HKEYS key; HVALS key
@@ -123,7 +145,10 @@ COLLECTION_COMMANDS = {name: [line.split() for line in text.strip().replace("\n"
     HRANDFIELD key sample WITHVALUES""",
     "string": """
     BITFIELD key bit_operation+; BITFIELD key bit_operation+; BITFIELD_RO key bit_operation
-    GET key; SET key value""",
+    GET key; SET key value; SETBIT key bit_offset bit; SETBIT key bit_offset bit
+    GETBIT key bit_offset; BITCOUNT key bit_range?; BITPOS key bit bit_range?; BITPOS key bit index
+    BITOP bit_operator key key+; PFADD log element?; PFADD log elements; PFADD log many
+    PFCOUNT log+; PFMERGE log+; PFCOUNT key""",
 }.items()}
 ANY_TYPE = [line.split() for line in """
     DEL key; TYPE key; EXISTS key+; RENAME key key; COPY key key copy_option?; EXPIRE key seconds
@@ -349,7 +374,8 @@ class Arguments:
         return self.either("NX", "XX", "GT", "LT", "CH", "INCR")
 
     def bound(self) -> Words:
-        return [self.random.choice(["", "", "("]) + str(*self.one(["-inf", "+inf"], self.score()))]
+        number = self.one(["-inf", "+inf", "-1e400", "1e400"], self.score())
+        return [self.random.choice(["", "", "("]) + str(*number)]
 
     def name_bound(self) -> Words:
         name = resp.to_bytes(*self.element())
@@ -381,6 +407,78 @@ class Arguments:
         return self.random.choice([
             ["GET", *field], ["SET", *field, *self.integer()], ["INCRBY", *field, *self.integer()],
             ["OVERFLOW", *self.either("WRAP", "SAT", "FAIL"), "INCRBY", *field, *self.integer()]])
+
+    def limit_option(self) -> Words:
+        return self.fill(["LIMIT", "count"])
+
+    def extreme(self) -> Words:
+        return self.either("MIN", "MAX")
+
+    def with_scores(self) -> Words:
+        return ["WITHSCORES"]
+
+    def stream(self) -> Words:
+        return self.one(self.keys[:1], self.keys[:1], self.keys[:2])
+
+    def group(self) -> Words:
+        return self.one(["g"] * 5 + ["", "gg"])
+
+    def consumer(self) -> Words:
+        return self.one(["c", "d", "", "c" * 600])
+
+    def position(self) -> Words:
+        return self.one(["$", 0], self.id())
+
+    def entries_read(self) -> Words:
+        return self.fill(["ENTRIESREAD", "small"])
+
+    def group_change(self) -> Words:
+        return self.either("DESTROY stream group", "CREATECONSUMER stream group consumer",
+                           "DELCONSUMER stream group consumer")
+
+    def group_cursor(self) -> Words:
+        return self.one([">"] * 9 + ["$"], [">", 0], self.id())
+
+    def no_ack(self) -> Words:
+        return ["NOACK"]
+
+    def idle_time(self) -> Words:
+        return self.one([0, 0, 0, -1, 10**6, "x"])
+
+    def idle(self) -> Words:
+        return self.fill(["IDLE", "idle_time"])
+
+    def just_id(self) -> Words:
+        return ["JUSTID"]
+
+    def claim_option(self) -> Words:
+        return self.either("FORCE", "JUSTID", "IDLE 5000000", "TIME 1", "RETRYCOUNT small",
+                           "LASTID id")
+
+    def full(self) -> Words:
+        return self.either("FULL", "FULL count_option")
+
+    def stream_count(self) -> Words:
+        return self.either("ENTRIESADDED count", "MAXDELETEDID id")
+
+    def bit(self) -> Words:
+        return self.one([0, 1] * 5 + [2, "x"])
+
+    def bit_offset(self) -> Words:
+        return self.one(range(40), range(40), [3000, -1, 2**32, "x"])
+
+    def bit_range(self) -> Words:
+        return self.either("index index", "index index BYTE", "index index BIT")
+
+    def bit_operator(self) -> Words:
+        return self.either("AND", "OR", "XOR", "NOT")
+
+    def log(self) -> Words:
+        """Their bytes differ from those in Redis, so no other command gets these keys."""
+        return self.one(["log1", "log2", "log3"])
+
+    def many(self) -> Words:
+        return self.random.sample(range(10**6), 2500)
 
     def copy_option(self) -> Words:
         return self.either("REPLACE", "DB database")
@@ -434,6 +532,8 @@ class Generator:
         between = self.random.choices(
             [self.draw(self.commands), self.forwarded(), ["FLUSHDB"], ["UNWATCH"]], [20, 4, 1, 1])
         self.arguments.allow_past = True
+        if GROUP_WRITES & {resp.to_bytes(word).upper() for word in between[0]}:
+            between = [["PING"]]
         watch = self.arguments.fill(["WATCH", "key+"])
         if self.random.random() < 0.2:
             queued = self.queueable()

@@ -25,6 +25,10 @@ def fill(client: resp.Connection) -> None:
         ("HSET", "c/large", "a", b"a" * 600_000, "b", b"b" * 600_000),
         ("ZADD", "c/zset", *(part for n, word in enumerate(words) for part in (n % 9, word))),
         *(("XADD", "c/stream", f"{n + 1}-0", "f", word) for n, word in enumerate(words[:1100])),
+        *(("XGROUP", "CREATE", "c/stream", group, 0) for group in ("idle", b"\xff")),
+        *(("XREADGROUP", "GROUP", b"\xff", name, "COUNT", 525, "STREAMS", "c/stream", ">")
+          for name in ("a", "b")),
+        ("XGROUP", "CREATECONSUMER", "c/stream", "idle", "c"), ("XDEL", "c/stream", "7-0"),
         ("XADD", "c/empty", "MAXLEN", 0, "9-9", "f", "v"), ("HSET", "c/small", "f", "v"),
         ("RPUSH", "c/short", "a", "b", "c"), ("EXPIRE", "c/list", 9999),
         ("SET", LONG[:300], "v"), ("RPUSH", LONG, *words[:50]))
@@ -37,6 +41,9 @@ def contents(client: resp.Connection, pattern: str = "c/*") -> dict[bytes, Reply
         name, *rest = READS[client.call("TYPE", key).text]
         found[key] = (comparison.canonical(name.encode(), client.call(name, key, *rest)),
                       client.call("TTL", key) > 0)
+        if name == "XRANGE" and client.call("XINFO", "GROUPS", key):
+            found[key] += (comparison.without_times(
+                client.call("XINFO", "STREAM", key, "FULL", "COUNT", 0)),)
     return found
 
 
@@ -151,18 +158,17 @@ class StoredCollections(unittest.TestCase):
 
     def test_a_collection_in_redis_that_cannot_be_stored_is_left_out(self) -> None:
         source = self.enterContext(resp.Connection(self.redis))
-        self.addCleanup(source.call, "DEL", "big", "big2", "big3")
-        source.pipeline(("RPUSH", "big", *range(3000), b"x" * 1_024_001), ("SET", "big2", 1),
-                        ("XGROUP", "CREATE", "big3", "workers", "$", "MKSTREAM"))
+        self.addCleanup(source.call, "DEL", "big", "big2")
+        source.pipeline(("RPUSH", "big", *range(3000), b"x" * 1_024_001), ("SET", "big2", 1))
         self.client.call("RPUSH", "big", "old")
         self.addCleanup(self.client.call, "DEL", "big", "big2")
         command = ["import", f"redis://127.0.0.1:{self.redis}", "--prefix", "big"]
         counts = json.loads(self.cluster.kv739("--json", *command).stdout)
         self.assertEqual([counts[name] for name in ("valid", "bad", "written", "other_types")],
-                         [1, 0, 1, {"list": 1, "stream": 1}])
+                         [1, 0, 1, {"list": 1}])
         self.assertEqual(self.client.call("LRANGE", "big", 0, 1), [b"old"])
         notes = self.cluster.kv739(*command, "--dry-run").stderr
-        self.assertIn("'big3': the stream has consumer groups", notes)
+        self.assertIn("'big': an element has", notes)
         self.assertNotIn("the collection", notes)
 
     def test_import_rejects_elements_that_it_would_not_store(self) -> None:

@@ -206,6 +206,42 @@ class Counters(Workload):
             self.check(key, len(values), number(call(connection, "GET", key)))
 
 
+class ConsumerGroup(Workload):
+    """No entry is delivered twice, and each that was is acknowledged or pending."""
+
+    def __init__(self) -> None:
+        self.holders: dict[bytes, bytes] = {}
+        self.acknowledging: set[bytes] = set()
+        self.acknowledged: set[bytes] = set()
+
+    def prepare(self, connection: Connection) -> None:
+        call(connection, "XGROUP", "CREATE", "jobs", "workers", 0, "MKSTREAM")
+
+    def step(self, connection: Connection, client: int) -> None:
+        name = b"%d" % client
+        call(connection, "XADD", "jobs", "*", "from", name)
+        reply = call(connection, "XREADGROUP", "GROUP", "workers", name, "BLOCK", 20,
+                     "STREAMS", "jobs", ">")
+        for id, _ in [] if reply is resp.Null.ARRAY else reply[0][1]:
+            require(id not in self.holders, f"the entry {id!r} was delivered twice")
+            self.holders[id] = name
+            if random.random() < 0.8:
+                self.acknowledging.add(id)
+                require(call(connection, "XACK", "jobs", "workers", id) == 1, "it was not pending")
+                self.acknowledged.add(id)
+
+    def finish(self, connection: Connection) -> None:
+        call(connection, "XREADGROUP", "GROUP", "workers", "last", "STREAMS", "jobs", ">")
+        pending = {id: name for id, name, *_ in
+                   call(connection, "XPENDING", "jobs", "workers", "-", "+", 10**9)}
+        for id, _ in call(connection, "XRANGE", "jobs", "-", "+"):
+            if id in pending:
+                require(id not in self.acknowledged, f"the entry {id!r} is pending again")
+                require(self.holders.get(id, pending[id]) == pending[id], f"two have {id!r}")
+            else:
+                require(id in self.acknowledging, f"the entry {id!r} is lost")
+
+
 class Hashes(Workload):
     """Half of the hashes are never written again, so they move only as copies."""
 

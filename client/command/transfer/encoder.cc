@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/collection/consumer_groups.h"
 #include "kv/collection/members.h"
 #include "kv/request/options.h"
 #include "kv/text/text.h"
@@ -134,11 +136,25 @@ absl::StatusOr<Encoder::Position> Encoder::AppendElements(
       (first == all.size() || all.OrderAt(first) != from.order)) {
     first = all.LowerBound(kv::Collection::kMain, from.order);
   }
-  const std::vector<kv::Element> elements = kv::ReadElements(
-      all, {.first = first, .count = kElementsPerLine}, kBytesPerLine);
-  Position next = {from.written + elements.size(), first + elements.size()};
-  next.more = next.rank < all.size();
-  if (next.more) next.order = all.OrderAt(next.rank);
+  constexpr size_t kRecordsPerLine = 200;
+  Position next{.state = from.state};
+  std::vector<kv::Element> elements;
+  if (!next.state) {
+    elements = kv::ReadElements(
+        all, {.first = first, .count = kElementsPerLine}, kBytesPerLine);
+    next.rank = first + elements.size();
+    if (next.rank < all.size()) next.order = all.OrderAt(next.rank);
+    if (next.rank >= all.size() && all.has_groups()) next.state.emplace();
+  }
+  next.more = !next.state && next.rank < all.size();
+  if (next.state && all.has_groups()) {
+    absl::c_move(kv::ReadStateElements(all, &*next.state, kRecordsPerLine),
+                 std::back_inserter(elements));
+    next.more = !next.state->empty();
+  }
+  next.written = from.written + elements.size();
+  // The index of pending entries by consumer has no elements.
+  if (elements.empty() && next.more && from.written > 0) return next;
 
   const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
   out->append(R"({"key":)");

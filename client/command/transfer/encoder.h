@@ -3,6 +3,7 @@
 #define KV739_CLIENT_COMMAND_TRANSFER_ENCODER_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -36,9 +37,11 @@ struct Encoder {
     uint64_t rank = 0;
     std::string order;  // of the element that had this rank
     bool more = true;
+    // After a stream's entries: its next record.
+    std::optional<std::string> state;
   };
-  // Appends one line, and returns the position after it. The collection may
-  // have changed since the last. INVALID_ARGUMENT for CSV.
+  // Appends at most one line, and returns the position after it. The collection
+  // may have changed since the last. INVALID_ARGUMENT for CSV.
   absl::StatusOr<Position> AppendElements(absl::string_view key,
                                           kv::Millis ttl_ms,
                                           kv::Collection& all,

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -25,6 +26,7 @@
 #include "client/command/transfer/redis/redis_source.h"
 #include "client/command/transfer/transfer.h"
 #include "kv/base/types.h"
+#include "kv/collection/consumer_groups.h"
 #include "kv/collection/members.h"
 #include "kv/request/options.h"
 #include "kv/request/redis_key_names.h"
@@ -477,6 +479,11 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
 }
 
 std::string Importer::TargetProblem(const transfer::Record& record) {
+  if (record.type == kv::ValueType::kStream &&
+      absl::c_any_of(record.elements, kv::IsStateElement)) {
+    const std::string missing = MissingLevel(kv::kQueueLevel);
+    if (!missing.empty()) return "consumer groups need " + missing;
+  }
   if (MayLeaveOut(record)) {
     const std::string missing = MissingLevel(kv::kCollectionLevel);
     if (!missing.empty()) return "this type needs " + missing;
@@ -549,6 +556,7 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
   if (record.type == kv::ValueType::kStream) {
     if (record.offset == 0) last_id_ = {};
     for (const kv::Element& element : record.elements) {
+      if (kv::IsStateElement(element)) continue;
       const auto id = kv::StreamId::Parse(element[0]).value_or(kv::StreamId());
       if (id <= std::exchange(last_id_, id)) {
         if (record.offset > 0) expected_ = expected;  // it stays incomplete

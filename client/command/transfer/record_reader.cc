@@ -25,6 +25,10 @@ Format DetectFormat(absl::string_view line) {
 }  // namespace
 
 absl::string_view TextProblem(absl::string_view text) {
+  if (absl::StartsWith(text, "REDIS00") && !IsUtf8(text)) {
+    return "this is an RDB file; start a Redis server on it, and import from "
+           "that server";
+  }
   if (absl::StrContains(text, '\0')) {
     return "found a NUL byte; the input must be UTF-8 text, or UTF-16 with a "
            "byte order mark";

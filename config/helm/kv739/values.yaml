@@ -52,6 +52,7 @@ settings:
     idle_when_removed: true
   redis:
     enabled: true
+    sentinel: true
 
 # Runs `kv739 backup follow`.
 backup:

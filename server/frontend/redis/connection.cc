@@ -29,6 +29,13 @@ constexpr absl::Duration kLingerTime = absl::Milliseconds(250);
 
 bool MustRetry() { return errno == EAGAIN || errno == EINTR; }
 
+int PendingErrorOf(int fd) {
+  int error = 0;
+  socklen_t size = sizeof error;
+  getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size);
+  return error;
+}
+
 std::string LocalAddressOf(int fd) {
   sockaddr_storage address = {};
   socklen_t size = sizeof address;
@@ -38,9 +45,11 @@ std::string LocalAddressOf(int fd) {
 
 }  // namespace
 
-Connection::Connection(Shared* shared, uint64_t id, Socket socket)
+Connection::Connection(Shared* shared, uint64_t id, Socket socket,
+                       bool asks_sentinel)
     : shared_(shared),
       id_(id),
+      asks_sentinel_(asks_sentinel),
       address_(PeerAddress(socket.fd())),
       stream_(std::move(socket)),
       progress_at_(Now()),
@@ -111,6 +120,7 @@ void Connection::Open() {
   identity->write_denial = WriteDenial(identity->sender);
   ClientState client;
   client.local_address = LocalAddressOf(stream_.fd());
+  client.asks_sentinel = asks_sentinel_;
   client.initial_identity = std::move(identity);
   session_ =
       std::make_shared<Session>(shared_->services, std::move(client), this);
@@ -141,17 +151,18 @@ void Connection::OnReady(uint32_t events) {
   if (state_ == State::kNew) Greet();
   if (state_ == State::kHandshake) Shake();
   if (state_ != State::kOpen && state_ != State::kLeaving) return;
-  if ((events & EPOLLERR) != 0) return OnGone();
+  if ((events & EPOLLERR) != 0) return OnGone(PendingErrorOf(stream_.fd()));
   if (MayRead()) {
     Read();
   } else if ((events & EPOLLHUP) != 0) {
-    return OnGone();
+    return OnGone(PendingErrorOf(stream_.fd()));
   }
   Wake();
 }
 
 // A client need not wait for its replies, so what has arrived still runs.
-void Connection::OnGone() {
+void Connection::OnGone(int error) {
+  NoteEnd(error);
   if (state_ != State::kOpen) return Close();
   shared_->poller->Unwatch(watch_, stream_.fd());
   gone_ = hung_up_ = input_ended_ = true;
@@ -159,10 +170,13 @@ void Connection::OnGone() {
   Wake();
 }
 
+void Connection::NoteEnd(int error) { end_error_ = end_error_.value_or(error); }
+
 void Connection::Read() {
   const ssize_t size = stream_.Read(shared_->buffer);
   if (size < 0 && MustRetry()) return;
   if (size <= 0) {
+    NoteEnd(size == 0 ? 0 : errno);
     // Some clients end their side after the last command, and still read.
     hung_up_ = input_ended_ = true;
     if (state_ == State::kLeaving) Close();
@@ -279,10 +293,20 @@ void Connection::Abort(absl::string_view why) {
   Wake();
 }
 
-// With TLS the kernel has more bytes than were written, so this is too low.
+void Connection::GiveUp(absl::string_view why) {
+  NoteEnd(ETIMEDOUT);
+  Abort(why);
+}
+
+// A reset acknowledges nothing, and a close by this side waits for nothing. So
+// after either, the client may have all that was sent. With TLS the kernel has
+// more bytes than were written, so this is too low.
 uint64_t Connection::AcknowledgedBytes() {
+  const bool in_doubt =
+      state_ == State::kClosed && end_error_.value_or(ECONNRESET) == ECONNRESET;
   int queued = 0;
-  if (stream_.fd() >= 0 && ioctl(stream_.fd(), SIOCOUTQ, &queued) == 0) {
+  if (stream_.fd() >= 0 &&
+      ioctl(stream_.fd(), in_doubt ? SIOCOUTQNSD : SIOCOUTQ, &queued) == 0) {
     acknowledged_bytes_ =
         std::max(acknowledged_bytes_,
                  written_bytes_ - std::min<uint64_t>(written_bytes_, queued));
@@ -340,7 +364,7 @@ void Connection::Write() {
   std::array<iovec, 64> parts;
   const ssize_t size = stream_.Write(output_.Front(absl::MakeSpan(parts)));
   if (size < 0) {
-    if (!MustRetry()) OnGone();
+    if (!MustRetry()) OnGone(errno);
     return;
   }
   output_.RemoveFront(static_cast<size_t>(size));
@@ -432,7 +456,10 @@ void Connection::Close() {
   if (std::exchange(state_, State::kClosed) == State::kClosed) return;
   const std::shared_ptr<Connection> self = shared_from_this();
   if (!gone_) shared_->poller->Unwatch(watch_, stream_.fd());
-  if (session_ != nullptr) std::exchange(session_, nullptr)->Detach();
+  if (session_ != nullptr && std::exchange(session_, nullptr)->Detach()) {
+    const linger reset = {.l_onoff = 1, .l_linger = 0};
+    setsockopt(stream_.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+  }
   stream_.Close();
   CountRequestBytes();
   DiscardOutput();

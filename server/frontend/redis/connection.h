@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/container/flat_hash_map.h"
@@ -83,7 +84,7 @@ class Connection final : public server::Poller::Watcher,
     absl::flat_hash_map<uint64_t, Connection*> subscribers = {};
   };
 
-  Connection(Shared* shared, uint64_t id, Socket socket);
+  Connection(Shared* shared, uint64_t id, Socket socket, bool asks_sentinel);
 
   void Start();
   // Parses what has arrived, and starts the commands.
@@ -107,6 +108,7 @@ class Connection final : public server::Poller::Watcher,
   void Abort(absl::string_view why) override;
   uint64_t added_bytes() const override { return added_bytes_; }
   uint64_t AcknowledgedBytes() override;
+  void GiveUp(absl::string_view why) override;
 
  private:
   enum class State : uint8_t {
@@ -127,7 +129,8 @@ class Connection final : public server::Poller::Watcher,
   void NoteRefused(const absl::Status& why) const;
 
   void Read();
-  void OnGone();
+  void OnGone(int error);
+  void NoteEnd(int error);
   void Parse();
   void Write();
   void DiscardOutput();
@@ -145,6 +148,7 @@ class Connection final : public server::Poller::Watcher,
 
   Shared* const shared_;
   const uint64_t id_;
+  const bool asks_sentinel_;
   const std::string address_;
   Stream stream_;
   State state_ = State::kNew;
@@ -166,6 +170,8 @@ class Connection final : public server::Poller::Watcher,
   uint64_t added_bytes_ = 0;
   uint64_t written_bytes_ = 0;
   uint64_t acknowledged_bytes_ = 0;
+  std::optional<int>
+      end_error_;  // what first showed its end; 0: the client's FIN
   std::string abort_reason_;
   bool full_ = false;  // the session may have stopped because of IsFull()
 };

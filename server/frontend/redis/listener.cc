@@ -79,7 +79,7 @@ class PollingListener final : public Listener, public Connection::Owner {
  private:
   void Listen();
   void StopListening();
-  void Accept(int listening);
+  void Accept(int listening, bool as_sentinel);
   bool MakeRoomFor(int fd);
   void Refuse(const Socket& socket);
   void EndTurn();
@@ -92,6 +92,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   const std::shared_ptr<server::RedisCounts> counts_;
   const std::shared_ptr<server::BatchInbox> inbox_;
   const absl::Duration stop_time_;
+  const size_t sentinel_sockets_;
   const std::shared_ptr<server::Poller> poller_ =
       std::make_shared<server::Poller>();
   DispatcherBackend backend_;
@@ -117,6 +118,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
     : counts_(options.counts),
       inbox_(options.batches),
       stop_time_(options.stop_time),
+      sentinel_sockets_(options.sentinel_sockets),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
       readers_(MakeScriptPool(options.scripts)),
@@ -129,6 +131,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   services_.random = absl::Uniform<uint64_t>(absl::BitGen());
   services_.allow_flush = options.allow_flush;
   services_.port = options.port;
+  services_.sentinel = options.sentinel;
   services_.max_connections = options.max_connections;
   services_.started_at = backend_.MonotonicTime();
   services_.count_unknown = [counts = counts_](absl::string_view name) {
@@ -162,9 +165,12 @@ void PollingListener::Listen() {
   watches_.reserve(sockets_.size());
   for (const Socket& socket : sockets_) {
     const int fd = socket.fd();
+    const bool as_sentinel =
+        watches_.size() + sentinel_sockets_ >= sockets_.size();
     watches_.push_back(poller_->Watch(
-        fd, EPOLLIN,
-        std::make_shared<AcceptWatcher>([this, fd] { Accept(fd); })));
+        fd, EPOLLIN, std::make_shared<AcceptWatcher>([this, fd, as_sentinel] {
+          Accept(fd, as_sentinel);
+        })));
   }
 }
 
@@ -175,7 +181,7 @@ void PollingListener::StopListening() {
   watches_.clear();
 }
 
-void PollingListener::Accept(int listening) {
+void PollingListener::Accept(int listening, bool as_sentinel) {
   for (int i = 0; i < kAcceptsPerTurn; ++i) {
     Socket socket(
         accept4(listening, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
@@ -192,8 +198,8 @@ void PollingListener::Accept(int listening) {
       continue;
     }
     SetClientOptions(socket.fd());
-    const auto connection =
-        std::make_shared<Connection>(&shared_, ++last_id_, std::move(socket));
+    const auto connection = std::make_shared<Connection>(
+        &shared_, ++last_id_, std::move(socket), as_sentinel);
     connections_.emplace(last_id_, connection);
     counts_->connections = connections_.size();
     connection->Start();

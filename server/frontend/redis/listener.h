@@ -26,7 +26,9 @@ struct ListenerOptions {
   bool allow_flush = false;
   uint32_t max_connections = 10'000;
   absl::Duration stop_time = absl::Seconds(10);
-  uint16_t port = 0;  // for INFO
+  uint16_t port = 0;            // for INFO
+  size_t sentinel_sockets = 0;  // the last ones
+  Services::Sentinel sentinel;
   std::shared_ptr<server::RedisCounts> counts =
       std::make_shared<server::RedisCounts>();
   std::shared_ptr<server::BatchInbox> batches =

@@ -25,24 +25,25 @@ Session::Session(Services* services, ClientState client, Output* output)
 
 Session::~Session() { Detach(); }
 
-void Session::Detach() {
-  if (output_ == nullptr) return;
-  services_->hand_overs->OnClosed(client_.id);
+bool Session::Detach() {
+  if (output_ == nullptr) return false;
+  const bool takes_back = services_->hand_overs->OnClosed(client_.id);
   EndInput();
-  Unsubscribe({}, /*from_patterns=*/false, nullptr);
-  Unsubscribe({}, /*from_patterns=*/true, nullptr);
+  UnsubscribeFromAll();
   output_ = nullptr;
   services_->clients.erase(client_.id);
   queue_.clear();
   jobs_.clear();
   queued_bytes_ = doomed_ = 0;
   multi_ = {};
+  return takes_back;
 }
 
 void Session::Add(ParsedCommand command) {
   if (client_.closing) return;
   Pending& added = queue_.emplace_back(Pending{std::move(command)});
-  added.command = FindCommand(added.arguments[0]);
+  added.command = (client_.asks_sentinel ? FindSentinelCommand
+                                         : FindCommand)(added.arguments[0]);
   added.bytes = BytesOf(added.arguments);
   queued_bytes_ += added.bytes;
 }
@@ -221,8 +222,7 @@ void Session::Run(Pending next, bool doomed) {
   if (command->local != nullptr) {
     if (absl::string_view(command->name) == "reset") {
       multi_ = {};
-      Unsubscribe({}, /*from_patterns=*/false, nullptr);
-      Unsubscribe({}, /*from_patterns=*/true, nullptr);
+      UnsubscribeFromAll();
     }
     Answer(RunLocally(*command, next.arguments));
     if (client_.closing) {

@@ -47,8 +47,11 @@ class Session final : public LocalOwner,
     // Closes the connection, but not within this call.
     virtual void Abort(absl::string_view why) = 0;
     // The bytes that were added so far, and those that the client's host has.
+    // Once the connection has ended, these include all that it may have.
     virtual uint64_t added_bytes() const = 0;
     virtual uint64_t AcknowledgedBytes() = 0;
+    // As Abort(). What has not been acknowledged counts as lost.
+    virtual void GiveUp(absl::string_view why) { Abort(why); }
   };
 
   // The caller sets the local address and the initial identity of `client`.
@@ -63,8 +66,8 @@ class Session final : public LocalOwner,
   // No further commands will come, so one that blocks ends the connection.
   void EndInput();
   // The connection has ended. Queued commands are dropped, and the output is
-  // not used again.
-  void Detach();
+  // not used again. True if what the kernel has yet to send must be dropped.
+  bool Detach();
 
   const ClientState& client() const { return client_; }
   // Every command has been answered.
@@ -142,10 +145,11 @@ class Session final : public LocalOwner,
   // In session_messages.cc.
   std::string CheckWhileSubscribed(const Command& command) const;
   void RunSubscription(Pending next);
-  std::string Subscribe(const Arguments& names, bool to_patterns);
-  void Unsubscribe(Arguments names, bool from_patterns, Reply* reply);
-  void OnMessage(const std::string* pattern, absl::string_view channel,
-                 absl::string_view payload) override;
+  std::string Subscribe(const Arguments& names, TopicKind kind);
+  void Unsubscribe(Arguments names, TopicKind kind, Reply* reply);
+  void UnsubscribeFromAll();
+  void OnMessage(TopicKind kind, const std::string& topic,
+                 absl::string_view channel, absl::string_view payload) override;
   void OnGap() override;
   void CheckCredentials() override;
 

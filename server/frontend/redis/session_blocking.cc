@@ -11,6 +11,7 @@ namespace kv739::redis {
 
 void Session::StartBlocking(Pending next) {
   started_bytes_ += next.bytes;
+  client_.blocked = true;
   // Any argument may be a key. The handler knows.
   std::vector<std::string> passed;
   for (const std::string& word : next.arguments) {
@@ -43,6 +44,10 @@ std::optional<std::string> Session::OnAttempt(std::string reply, bool gave_up) {
                             end = output_->added_bytes() + reply.size()] {
         return output->AcknowledgedBytes() >= end;
       };
+      entry.give_up = [output = output_] {
+        output->GiveUp("it does not receive the element that it has popped");
+      };
+      entry.replied_at = services_->backend->MonotonicTime();
     }
     services_->hand_overs->Add(std::move(entry));
   }
@@ -93,6 +98,7 @@ void Session::OnWake(bool timed_out) {
 }
 
 void Session::EndBlocking() {
+  client_.blocked = false;
   services_->blocked->Leave(std::exchange(blocking_, {})->ticket);
 }
 

@@ -12,21 +12,28 @@ namespace {
 
 // The error, or empty.
 std::string CheckSubscription(const Backend& backend, const Identity& identity,
-                              const std::string& name, bool is_pattern) {
+                              const std::string& name, TopicKind kind) {
   if (name.size() > kMaxChannelBytes) return ChannelTooLong(name);
-  if (!is_pattern) return CheckPermission(backend, identity, name, false);
+  if (kind != kPattern) return CheckPermission(backend, identity, name, false);
   const absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
   return pattern.ok() ? CheckPermission(backend, identity,
                                         pattern->fixed_prefix(), false)
                       : std::string(pattern.status().message());
 }
 
-void AddConfirmation(absl::string_view command, const std::string* name,
-                     size_t count, Reply* reply) {
+std::string NameWithKind(TopicKind kind, absl::string_view name) {
+  return absl::StrCat(kind == kPattern ? "p" : kind == kShard ? "s" : "", name);
+}
+
+// Sharded channels are counted apart from the others.
+void AddConfirmation(const ClientState& client, TopicKind kind,
+                     absl::string_view command, const std::string* name,
+                     Reply* reply) {
+  const size_t sharded = client.topics[kShard].size();
   reply->Push(3);
-  reply->Bulk(command);
+  reply->Bulk(NameWithKind(kind, command));
   name == nullptr ? reply->Null() : reply->Bulk(*name);
-  reply->Count(count);
+  reply->Count(kind == kShard ? sharded : client.subscriptions() - sharded);
 }
 
 }  // namespace
@@ -49,7 +56,9 @@ std::string Session::CheckWhileSubscribed(const Command& command) const {
 void Session::RunSubscription(Pending next) {
   const absl::string_view name = next.command->name;
   Arguments& arguments = next.arguments;
-  const bool of_patterns = name[0] == 'p';
+  const TopicKind kind = name[0] == 'p'                          ? kPattern
+                         : name[0] == 's' && name != "subscribe" ? kShard
+                                                                 : kChannel;
   Reply reply(client_.protocol);
   if (name == "ping") {
     if (arguments.size() > 2) return Answer(EncodeError(WrongArity(name)));
@@ -60,63 +69,62 @@ void Session::RunSubscription(Pending next) {
   }
   arguments.erase(arguments.begin());
   if (absl::EndsWith(name, "unsubscribe")) {
-    Unsubscribe(std::move(arguments), of_patterns, &reply);
+    Unsubscribe(std::move(arguments), kind, &reply);
     return Answer(reply.Take());
   }
   for (const std::string& one : arguments) {
-    const std::string error = CheckSubscription(
-        *services_->backend, *client_.identity, one, of_patterns);
+    const std::string error =
+        CheckSubscription(*services_->backend, *client_.identity, one, kind);
     if (!error.empty()) return Answer(EncodeError(error));
   }
   waiting_ = true;
-  services_->broker->Listen([this, self = shared_from_this(), of_patterns,
-                             names = std::move(arguments)](
-                                const std::string& error) {
-    Resume(error.empty() && output_ != nullptr ? Subscribe(names, of_patterns)
-                                               : EncodeError(error));
-  });
+  services_->broker->Listen(
+      [this, self = shared_from_this(), kind,
+       names = std::move(arguments)](const std::string& error) {
+        Resume(error.empty() && output_ != nullptr ? Subscribe(names, kind)
+                                                   : EncodeError(error));
+      });
 }
 
-std::string Session::Subscribe(const Arguments& names, bool to_patterns) {
+std::string Session::Subscribe(const Arguments& names, TopicKind kind) {
   Reply reply(client_.protocol, SIZE_MAX / 2);
   for (const std::string& name : names) {
     const std::string error =
-        services_->broker->subscriptions().Add(this, to_patterns, name);
+        services_->broker->subscriptions().Add(this, kind, name);
     if (!error.empty()) {
       reply.Error(error);
       break;
     }
-    (to_patterns ? client_.patterns : client_.channels).insert(name);
-    AddConfirmation(to_patterns ? "psubscribe" : "subscribe", &name,
-                    client_.subscriptions(), &reply);
+    client_.topics[kind].insert(name);
+    AddConfirmation(client_, kind, "subscribe", &name, &reply);
   }
   return reply.Take();
 }
 
 // Without names, from all. `reply` may be null.
-void Session::Unsubscribe(Arguments names, bool from_patterns, Reply* reply) {
-  std::set<std::string>& own =
-      from_patterns ? client_.patterns : client_.channels;
-  const absl::string_view command =
-      from_patterns ? "punsubscribe" : "unsubscribe";
+void Session::Unsubscribe(Arguments names, TopicKind kind, Reply* reply) {
+  std::set<std::string>& own = client_.topics[kind];
   if (names.empty()) names.assign(own.begin(), own.end());
   for (const std::string& name : names) {
     if (own.erase(name) > 0)
-      services_->broker->subscriptions().Remove(this, from_patterns, name);
+      services_->broker->subscriptions().Remove(this, kind, name);
     if (reply != nullptr)
-      AddConfirmation(command, &name, client_.subscriptions(), reply);
+      AddConfirmation(client_, kind, "unsubscribe", &name, reply);
   }
-  if (names.empty() && reply != nullptr) {
-    AddConfirmation(command, nullptr, client_.subscriptions(), reply);
-  }
+  if (names.empty() && reply != nullptr)
+    AddConfirmation(client_, kind, "unsubscribe", nullptr, reply);
 }
 
-void Session::OnMessage(const std::string* pattern, absl::string_view channel,
-                        absl::string_view payload) {
+void Session::UnsubscribeFromAll() {
+  for (const TopicKind kind : kTopicKinds) Unsubscribe({}, kind, nullptr);
+}
+
+void Session::OnMessage(TopicKind kind, const std::string& topic,
+                        absl::string_view channel, absl::string_view payload) {
   Reply message(client_.protocol);
-  message.Push(pattern == nullptr ? 3 : 4);
-  message.Bulk(pattern == nullptr ? "message" : "pmessage");
-  if (pattern != nullptr) message.Bulk(*pattern);
+  message.Push(kind == kPattern ? 4 : 3);
+  message.Bulk(NameWithKind(kind, "message"));
+  if (kind == kPattern) message.Bulk(topic);
   message.Bulk(channel);
   message.Bulk(payload);
   output_->Push(message.Take());
@@ -130,11 +138,9 @@ void Session::OnGap() {
 void Session::CheckCredentials() {
   if (client_.identity->sender.free) return;
   Authenticate();
-  for (const bool is_pattern : {false, true}) {
-    for (const std::string& name :
-         is_pattern ? client_.patterns : client_.channels) {
-      if (CheckSubscription(*services_->backend, *client_.identity, name,
-                            is_pattern)
+  for (const TopicKind kind : kTopicKinds) {
+    for (const std::string& name : client_.topics[kind]) {
+      if (CheckSubscription(*services_->backend, *client_.identity, name, kind)
               .empty()) {
         continue;
       }

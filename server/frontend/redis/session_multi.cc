@@ -40,7 +40,7 @@ void Session::Queue(Pending next) {
   const Command* const command = next.command;
   if (command->subcommands != nullptr && next.arguments.size() > 1) {
     const auto row =
-        FindSubcommand(command->subcommands(), *services_, next.arguments);
+        FindSubcommand(command->subcommands(), next.arguments, services_);
     if (!row.ok()) return Reject(command, std::string(row.status().message()));
   }
   if (multi_.queued.size() == kMaxMultiCommands ||

@@ -16,6 +16,7 @@ namespace kv739::redis {
 namespace {
 
 constexpr int kFirstRedisPort = 6379;
+constexpr int kSentinelOffset = 20'000;
 constexpr int kFirstHttpPort = 8080;
 constexpr int kMaxPosition = 1000;
 
@@ -98,6 +99,9 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   // Leadership moves only afterwards, and a client may never read its replies.
   options.stop_time = absl::Milliseconds(settings.stop_timeout_ms) / 5;
   options.port = port;
+  options.sentinel = {parts.is_ready, settings.redis_sentinel_host == "auto"
+                                          ? ""
+                                          : settings.redis_sentinel_host};
   options.counts = parts.counts;
   options.batches = parts.batches;
   options.engine.read_replica = parts.read_replica;
@@ -157,9 +161,25 @@ absl::StatusOr<std::unique_ptr<FrontEnd>> FrontEnd::Start(
     server::LogWarn(server::EventType::kServer, error);
     return nullptr;
   }
+  ListenerOptions options = ListenerOptionsOf(parts, port);
+  if (settings.redis_sentinel) {
+    const int sentinel_port = port + kSentinelOffset;
+    auto more = sentinel_port <= UINT16_MAX
+                    ? ListenOnHosts(addresses.hosts(), sentinel_port)
+                    : absl::OutOfRangeError("there is no such port");
+    if (more.ok()) {
+      options.sentinel_sockets = more->size();
+      absl::c_move(*more, std::back_inserter(*sockets));
+    } else {
+      server::LogWarn(server::EventType::kServer,
+                      "cannot answer as a sentinel on port ", sentinel_port,
+                      ": ", more.status().message(),
+                      "; choose another Redis port, which it follows");
+    }
+  }
   std::unique_ptr<FrontEnd> front_end(new FrontEnd());
-  front_end->listener_ = Listener::Start(parts.dispatcher, *std::move(sockets),
-                                         ListenerOptionsOf(parts, port));
+  front_end->listener_ =
+      Listener::Start(parts.dispatcher, *std::move(sockets), options);
   // trust_local is turned off where a relay brings callers from the network.
   front_end->reachable_ =
       addresses.ReachableFromNetwork() || !settings.redis_trust_local;

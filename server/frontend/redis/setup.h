@@ -30,6 +30,7 @@ struct FrontEndParts {
   std::shared_ptr<server::BatchInbox> batches;
   server::ReplicaReader read_replica;
   std::function<bool(raft::GroupId)> leads;
+  std::function<bool()> is_ready;
 };
 
 class Listener;

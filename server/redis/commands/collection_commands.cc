@@ -186,9 +186,12 @@ bool TakeOrAwait(KeyContext& c, size_t first, size_t end, ValueType type,
                                 kMaxAwaitedKeys, " keys"));
   }
   Attempt* const attempt = c.call().attempt.get();
-  const auto may_take = [attempt](const std::string& key) {
-    return attempt == nullptr || (!attempt->cancelled &&
-                                  !absl::c_linear_search(attempt->passed, key));
+  // Passing over any other key than the last would give a wrong reply.
+  const std::string last = c.Key(end - 1);
+  const auto may_take = [&](const std::string& key) {
+    return attempt == nullptr ||
+           (!attempt->cancelled &&
+            (key != last || !absl::c_linear_search(attempt->passed, key)));
   };
   std::vector<Attempt::Key> awaited;
   for (size_t n = first; n < end; ++n) {

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -28,6 +29,10 @@ Collection::Span SpanOfIndexes(int64_t start, int64_t stop, uint64_t size);
 // Of each argument from `first` on, with `extra` bytes.
 bool CheckElementSizes(const KeyContext& c, size_t first, size_t extra = 0);
 void ReplyWithSize(KeyContext& c, ValueType type);
+
+// Replaces the key of argument 1 by a set or a sorted set, and replies.
+using Combined = std::map<std::string, double>;
+void StoreCombined(KeyContext& c, ValueType type, const Combined& result);
 
 // An array whose length is known only at its end.
 class ArrayReply : public Reply {

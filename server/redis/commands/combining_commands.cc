@@ -25,7 +25,6 @@ struct Operand {
     return weight * (value.empty() ? 1 : kv::ScoreOfValue(value));
   }
 };
-using Combined = std::map<std::string, double>;
 
 double WithoutNan(double score) { return std::isnan(score) ? 0 : score; }
 
@@ -84,6 +83,121 @@ bool OpenOperands(KeyContext& c, size_t first, size_t end, bool may_be_sorted,
   return true;
 }
 
+template <Combination kCombination, bool kStores>
+void RunOnSets(KeyContext& c) {
+  std::vector<Operand> operands;
+  if (!OpenOperands(c, kStores ? 2 : 1, c.size(), false, &operands)) return;
+  const Combined result = Combine(c, kCombination, std::move(operands));
+  if (kStores) return StoreCombined(c, ValueType::kSet, result);
+  c.reply().Set(result.size());
+  for (const auto& [member, score] : result) c.reply().Bulk(member);
+}
+
+// What a command does with its result, which also decides its options.
+enum class Use : uint8_t { kStore, kReply, kCount };
+
+struct CombiningOptions {
+  Aggregate how = Aggregate::kSum;
+  bool with_scores = false;
+  int64_t limit = 0;  // of a count; 0: none
+};
+
+bool ReadCombiningOptions(const KeyContext& c, size_t n, Use use, bool weighs,
+                          std::vector<Operand>* operands,
+                          CombiningOptions* out) {
+  for (; n < c.size(); ++n) {
+    if (weighs && c.Is(n, "weights") && c.size() - n > operands->size()) {
+      for (Operand& one : *operands) {
+        const std::optional<double> weight = kv::ParseScore(c[++n]);
+        if (!weight) return c.Fail("ERR weight value is not a float");
+        one.weight = *weight;
+      }
+    } else if (weighs && c.Is(n, "aggregate") && n + 1 < c.size()) {
+      out->how = c.Is(++n, "min") ? Aggregate::kMin
+                 : c.Is(n, "max") ? Aggregate::kMax
+                                  : Aggregate::kSum;
+      if (out->how == Aggregate::kSum && !c.Is(n, "sum"))
+        return c.Fail(kSyntaxError);
+    } else if (use == Use::kReply && c.Is(n, "withscores")) {
+      out->with_scores = true;
+    } else if (use == Use::kCount && c.Is(n, "limit") && n + 1 < c.size()) {
+      if (!c.ReadAtLeast(++n, 0, "ERR LIMIT can't be negative", &out->limit))
+        return false;
+    } else {
+      return c.Fail(kSyntaxError);
+    }
+  }
+  return true;
+}
+
+void ReplyWithCount(const KeyContext& c, const Combined& result,
+                    int64_t limit) {
+  c.reply().Count(
+      std::min<uint64_t>(result.size(), limit == 0 ? INT64_MAX : limit));
+}
+
+void RunSInterCard(KeyContext& c) {
+  int64_t count = 0;
+  if (!c.ReadAtLeast(1, 1, "ERR numkeys should be greater than 0", &count))
+    return;
+  const size_t end = count + size_t{2};
+  if (end > c.size())
+    return c.reply().Error(
+        "ERR Number of keys can't be greater than number of args");
+  std::vector<Operand> operands;
+  CombiningOptions options;
+  if (ReadCombiningOptions(c, end, Use::kCount, /*weighs=*/false, &operands,
+                           &options) &&
+      OpenOperands(c, 2, end, false, &operands)) {
+    ReplyWithCount(c,
+                   Combine(c, Combination::kIntersection, std::move(operands)),
+                   options.limit);
+  }
+}
+
+void ReplyByScore(Reply& reply, const Combined& result, bool with_scores) {
+  std::vector<std::pair<double, absl::string_view>> sorted;
+  sorted.reserve(result.size());
+  for (const auto& [member, score] : result) sorted.emplace_back(score, member);
+  std::sort(sorted.begin(), sorted.end());
+  const bool in_pairs = with_scores && reply.IsResp3();
+  reply.Array(sorted.size() * (with_scores && !in_pairs ? 2 : 1));
+  for (const auto& [score, member] : sorted) {
+    if (in_pairs) reply.Array(2);
+    reply.Bulk(member);
+    if (with_scores) reply.Double(kv::FormatScore(score));
+  }
+}
+
+template <Combination kCombination, Use kUse>
+void RunOnSortedSets(KeyContext& c) {
+  constexpr size_t kFirstOperand = kUse == Use::kStore ? 3 : 2;
+  constexpr bool kWeighs =
+      kCombination != Combination::kDifference && kUse != Use::kCount;
+  int64_t count = 0;
+  if (!c.ReadInteger(kFirstOperand - 1, &count)) return;
+  if (count < 1) {
+    return c.reply().Error(absl::StrCat(
+        "ERR at least 1 input key is needed for '", c.name(), "' command"));
+  }
+  const size_t end = kFirstOperand + count;
+  if (end > c.size()) return c.reply().Error(kSyntaxError);
+  std::vector<Operand> operands;
+  CombiningOptions options;
+  if (!OpenOperands(c, kFirstOperand, end, true, &operands) ||
+      !ReadCombiningOptions(c, end, kUse, kWeighs, &operands, &options)) {
+    return;
+  }
+  const Combined result =
+      Combine(c, kCombination, std::move(operands), options.how);
+  if (kUse == Use::kStore)
+    return StoreCombined(c, ValueType::kSortedSet, result);
+  if (kUse == Use::kCount) return ReplyWithCount(c, result, options.limit);
+  ReplyByScore(c.reply(), result, options.with_scores);
+}
+
+}  // namespace
+
 void StoreCombined(KeyContext& c, ValueType type, const Combined& result) {
   if (!c.CheckNewKey(1)) return;
   c.keys().EndCommand();
@@ -101,64 +215,12 @@ void StoreCombined(KeyContext& c, ValueType type, const Combined& result) {
   }
 }
 
-template <Combination kCombination, bool kStores>
-void RunOnSets(KeyContext& c) {
-  std::vector<Operand> operands;
-  if (!OpenOperands(c, kStores ? 2 : 1, c.size(), false, &operands)) return;
-  const Combined result = Combine(c, kCombination, std::move(operands));
-  if (kStores) return StoreCombined(c, ValueType::kSet, result);
-  c.reply().Set(result.size());
-  for (const auto& [member, score] : result) c.reply().Bulk(member);
-}
-
-bool ReadCombiningOptions(const KeyContext& c, size_t n,
-                          std::vector<Operand>* operands, Aggregate* how) {
-  while (n < c.size()) {
-    if (c.Is(n, "weights") && c.size() - n > operands->size()) {
-      for (Operand& one : *operands) {
-        const std::optional<double> weight = kv::ParseScore(c[++n]);
-        if (!weight) return c.Fail("ERR weight value is not a float");
-        one.weight = *weight;
-      }
-    } else if (c.Is(n, "aggregate") && ++n < c.size() &&
-               (c.Is(n, "sum") || c.Is(n, "min") || c.Is(n, "max"))) {
-      *how = c.Is(n, "sum")   ? Aggregate::kSum
-             : c.Is(n, "min") ? Aggregate::kMin
-                              : Aggregate::kMax;
-    } else {
-      return c.Fail(kSyntaxError);
-    }
-    ++n;
-  }
-  return true;
-}
-
-template <Combination kCombination>
-void RunOnSortedSets(KeyContext& c) {
-  constexpr size_t kFirstOperand = 3;
-  int64_t count = 0;
-  if (!c.ReadInteger(2, &count)) return;
-  if (count < 1) {
-    return c.reply().Error(absl::StrCat(
-        "ERR at least 1 input key is needed for '", c.name(), "' command"));
-  }
-  const size_t end = kFirstOperand + count;
-  if (end > c.size()) return c.reply().Error(kSyntaxError);
-  std::vector<Operand> operands;
-  Aggregate how = Aggregate::kSum;
-  if (OpenOperands(c, kFirstOperand, end, true, &operands) &&
-      ReadCombiningOptions(c, end, &operands, &how)) {
-    StoreCombined(c, ValueType::kSortedSet,
-                  Combine(c, kCombination, std::move(operands), how));
-  }
-}
-
-}  // namespace
-
 absl::Span<const Command> CombiningCommands() {
   using enum Command::Flag;
   using enum Combination;
-  // The cluster checks the role for the keys that a STORE form reads.
+  using enum Use;
+  constexpr Command::KeyPositions kSecond = {2, 2, 1};
+  // The cluster checks the role for the other keys that these read.
   static constexpr Command kRows[] = {
       {"sunion", -2, kRead, kAllKeys, RunOnSets<kUnion, false>},
       {"sinter", -2, kRead, kAllKeys, RunOnSets<kIntersection, false>},
@@ -166,8 +228,16 @@ absl::Span<const Command> CombiningCommands() {
       {"sunionstore", -3, kWrite, kOneKey, RunOnSets<kUnion, true>},
       {"sinterstore", -3, kWrite, kOneKey, RunOnSets<kIntersection, true>},
       {"sdiffstore", -3, kWrite, kOneKey, RunOnSets<kDifference, true>},
-      {"zunionstore", -4, kWrite, kOneKey, RunOnSortedSets<kUnion>},
-      {"zinterstore", -4, kWrite, kOneKey, RunOnSortedSets<kIntersection>},
+      {"sintercard", -3, kRead, kSecond, RunSInterCard},
+      {"zunion", -3, kRead, kSecond, RunOnSortedSets<kUnion, kReply>},
+      {"zinter", -3, kRead, kSecond, RunOnSortedSets<kIntersection, kReply>},
+      {"zdiff", -3, kRead, kSecond, RunOnSortedSets<kDifference, kReply>},
+      {"zintercard", -3, kRead, kSecond,
+       RunOnSortedSets<kIntersection, kCount>},
+      {"zunionstore", -4, kWrite, kOneKey, RunOnSortedSets<kUnion, kStore>},
+      {"zinterstore", -4, kWrite, kOneKey,
+       RunOnSortedSets<kIntersection, kStore>},
+      {"zdiffstore", -4, kWrite, kOneKey, RunOnSortedSets<kDifference, kStore>},
   };
   return kRows;
 }

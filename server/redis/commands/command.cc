@@ -38,13 +38,15 @@ absl::Span<const Command* const> AllCommands() {
       add(family);
     for (const auto family :
          {HashCommands(), ListCommands(), BlockingListCommands(), SetCommands(),
-          SortedSetCommands(), SortedRangeCommands(), StreamCommands()}) {
+          SortedSetCommands(), SortedRangeCommands(), StreamCommands(),
+          ConsumerGroupCommands(), StreamAdminCommands(),
+          HyperLogLogCommands()}) {
       add(family, Command::kOnCollections);
     }
     for (const auto family :
-         {CombiningCommands(), BitfieldCommands(), MessageCommands(),
-          EvalCommands(), ScriptCommands(), ConnectionCommands(),
-          ServerCommands(), DatabaseCommands(),
+         {CombiningCommands(), BitCommands(), BitfieldCommands(),
+          MessageCommands(), EvalCommands(), ScriptCommands(),
+          ConnectionCommands(), ServerCommands(), DatabaseCommands(),
           absl::MakeConstSpan(kTransactionCommands)}) {
       add(family);
     }

@@ -3,6 +3,7 @@
 #ifndef KV739_SERVER_REDIS_COMMANDS_COMMAND_H_
 #define KV739_SERVER_REDIS_COMMANDS_COMMAND_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -74,7 +75,7 @@ struct Command {
   void (*local)(const LocalContext&) = nullptr;
   // Makes its own requests, and is not atomic. The connection waits for it.
   void (*in_cluster)(ClusterContext) = nullptr;
-  // Set if `local` dispatches to these, so that MULTI can check them early.
+  // Set if its handler dispatches to these, so that MULTI can check them early.
   absl::Span<const Command> (*subcommands)() = nullptr;
 
   bool Has(uint16_t flag) const { return (flags & flag) != 0; }
@@ -92,8 +93,9 @@ struct Command {
   // Calls visit(position) for each argument that `keys` names.
   template <typename Visit>
   void ForEachKey(size_t arguments, Visit visit) const {
+    const auto size = static_cast<int>(arguments);
     const int last =
-        keys.last + (keys.last < 0 ? static_cast<int>(arguments) : 0);
+        keys.last < 0 ? size + keys.last : std::min(keys.last, size - 1);
     for (int n = keys.first; n != 0 && n <= last; n += keys.step) visit(n);
   }
   bool TakesArguments(size_t count) const {
@@ -107,6 +109,7 @@ inline constexpr Command::KeyPositions kAllKeys = {1, -1, 1};
 
 // Ignores case. Null for an unknown name.
 const Command* FindCommand(absl::string_view name);
+const Command* FindSentinelCommand(absl::string_view name);  // on that port
 absl::Span<const Command* const> AllCommands();
 
 // The rows, each family from its own file.
@@ -121,6 +124,10 @@ absl::Span<const Command> SortedSetCommands();
 absl::Span<const Command> SortedRangeCommands();
 absl::Span<const Command> CombiningCommands();  // SUNION, ZINTERSTORE, ...
 absl::Span<const Command> StreamCommands();
+absl::Span<const Command> ConsumerGroupCommands();
+absl::Span<const Command> StreamAdminCommands();  // XGROUP, XINFO, XSETID
+absl::Span<const Command> HyperLogLogCommands();
+absl::Span<const Command> BitCommands();
 absl::Span<const Command> BitfieldCommands();
 absl::Span<const Command> MessageCommands();  // PUBLISH, SUBSCRIBE, ...
 absl::Span<const Command> EvalCommands();

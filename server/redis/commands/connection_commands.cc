@@ -76,7 +76,7 @@ void DescribeServer(const ClientState& client, Reply& reply) {
   reply.Bulk("id");
   reply.Integer(static_cast<int64_t>(client.id));
   reply.Bulk("mode");
-  reply.Bulk("standalone");
+  reply.Bulk(client.asks_sentinel ? "sentinel" : "standalone");
   reply.Bulk("role");
   reply.Bulk("master");
   reply.Bulk("modules");
@@ -218,15 +218,20 @@ std::string UserNameOf(const ClientState& client) {
 std::string DescribeClient(const ClientState& client, absl::Duration now) {
   // redis-py fails without these fields.
   constexpr absl::string_view kUnmeasured =
-      " ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 "
+      " multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 "
       "omem=0 tot-mem=0";
   return absl::StrCat(
       "id=", client.id, " addr=", client.identity->sender.requester.from,
       " laddr=", client.local_address, " name=", client.name,
       " age=", absl::ToInt64Seconds(now - client.connected_at),
-      " sub=", client.channels.size(), " psub=", client.patterns.size(),
-      " idle=", absl::ToInt64Seconds(now - client.active_at),
-      " flags=N db=", static_cast<int>(client.database), kUnmeasured,
+      " sub=", client.topics[kChannel].size(),
+      " psub=", client.topics[kPattern].size(),
+      " ssub=", client.topics[kShard].size(),
+      " idle=", absl::ToInt64Seconds(now - client.active_at), " flags=",
+      client.blocked               ? "b"
+      : client.subscriptions() > 0 ? "P"
+                                   : "N",
+      " db=", static_cast<int>(client.database), kUnmeasured,
       " cmd=", client.last_command, " user=", UserNameOf(client),
       " resp=", static_cast<int>(client.protocol),
       " lib-name=", client.library_name, " lib-ver=", client.library_version,
@@ -259,19 +264,21 @@ absl::StatusOr<std::set<uint64_t>> SelectClients(const LocalContext& context) {
     }
     return ids;
   }
+  std::string type;
   if (arguments.size() == 4 && absl::EqualsIgnoreCase(arguments[2], "type")) {
-    const std::string type = absl::AsciiStrToLower(arguments[3]);
-    for (const char* other : {"master", "replica", "slave", "pubsub"}) {
-      if (type == other) return ids;
-    }
-    if (type != "normal") {
+    type = absl::AsciiStrToLower(arguments[3]);
+    if (type == "master" || type == "replica" || type == "slave") return ids;
+    if (type != "normal" && type != "pubsub") {
       return absl::InvalidArgumentError(absl::StrCat(
           "ERR Unknown client type '", Excerpt(arguments[3]), "'"));
     }
   } else if (arguments.size() != 2) {
     return absl::InvalidArgumentError(kSyntaxError);
   }
-  for (const auto& [id, client] : context.services.clients) ids.insert(id);
+  for (const auto& [id, client] : context.services.clients) {
+    if (type.empty() || (type == "pubsub") == (client->subscriptions() > 0))
+      ids.insert(id);
+  }
   return ids;
 }
 

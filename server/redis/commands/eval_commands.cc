@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/permissions.h"
+#include "server/redis/commands/subcommand.h"
 #include "server/redis/workspace/evaluation.h"
 #include "server/redis/workspace/key_context.h"
 
@@ -19,12 +20,16 @@ constexpr size_t kFirstScriptKey = 3;
 // The error, or empty.
 std::string CheckScriptCall(const KeyContext& eval, const Command* command,
                             const Arguments& arguments) {
-  if (command == nullptr) {
+  const absl::Status subcommand =
+      command != nullptr && command->subcommands && arguments.size() > 1
+          ? FindSubcommand(command->subcommands(), arguments).status()
+          : absl::OkStatus();
+  if (command == nullptr || absl::IsNotFound(subcommand)) {
     eval.pass().unknown_command = Excerpt(arguments[0]);
     return absl::StrCat("ERR Unknown Redis command called from script: '",
                         Excerpt(arguments[0]), "'");
   }
-  if (!command->TakesArguments(arguments.size())) {
+  if (!command->TakesArguments(arguments.size()) || !subcommand.ok()) {
     return "ERR Wrong number of args calling Redis command from script";
   }
   if ((command->on_keys == nullptr && !ListsKeys(*command)) ||

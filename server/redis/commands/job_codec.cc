@@ -7,7 +7,7 @@
 #include "kv/base/fields.h"
 #include "server/auth/requester.h"
 #include "server/redis/commands/command.h"
-#include "server/redis/commands/list_commands.h"
+#include "server/redis/commands/held_elements.h"
 
 namespace kv739::redis {
 namespace {
@@ -78,9 +78,10 @@ EncodedCall EncodeCall(const Call& call, const EngineOptions& options) {
   if (const Attempt* const attempt = call.attempt.get()) {
     encoded.attempt = {attempt->is_first, attempt->passed, attempt->cancelled};
   }
+  const bool sharded = absl::EqualsIgnoreCase(call.arguments[0], "spublish");
   if (!call.receivers && options.count_receivers &&
-      absl::EqualsIgnoreCase(call.arguments[0], "publish")) {
-    encoded.receivers = options.count_receivers(call.arguments[1]);
+      (sharded || absl::EqualsIgnoreCase(call.arguments[0], "publish"))) {
+    encoded.receivers = options.count_receivers(call.arguments[1], sharded);
   }
   return encoded;
 }

@@ -13,7 +13,9 @@
 namespace kv739::redis {
 namespace {
 
+template <bool kSharded>
 void RunPublish(KeyContext& c) {
+  if (kSharded && !c.CheckLevel(kv::kQueueLevel)) return;
   if (c[1].size() > kMaxChannelBytes)
     return c.reply().Error(ChannelTooLong(c[1]));
   // Counting the receivers matches the channel with each pattern.
@@ -22,22 +24,25 @@ void RunPublish(KeyContext& c) {
       c.pass().CheckPermission(c.identity(), c[1], /*writes=*/true);
   if (!error.empty()) return c.reply().Error(error);
   const std::string record =
-      kv::EncodeFields(MessageRecord(Message{c[1], c[2]}));
+      kv::EncodeFields(kSharded ? MessageRecord(ShardMessage{{c[1], c[2]}})
+                                : MessageRecord(Message{c[1], c[2]}));
   if (!c.CheckValueSize(record.size())) return;
   c.keys().Publish(record);
   const auto& count = c.pass().options->count_receivers;
   const std::optional<uint64_t>& known = c.call().receivers;
-  c.reply().Count(known ? *known : count ? count(c[1]) : 0);
+  c.reply().Count(known ? *known : count ? count(c[1], kSharded) : 0);
 }
 
 absl::StatusOr<Query> ParseQuery(const Arguments& arguments) {
   const std::string name = absl::AsciiStrToLower(Excerpt(arguments[1]));
   Query query{.names = {arguments.begin() + 2, arguments.end()}};
-  if (name == "numsub") {
-    query.kind = Query::Kind::kSubscribers;
+  if (name == "shardchannels") query.kind = Query::Kind::kShardChannels;
+  if (name == "numsub" || name == "shardnumsub") {
+    query.kind = name == "numsub" ? Query::Kind::kSubscribers
+                                  : Query::Kind::kShardSubscribers;
     return query;
   }
-  if (name != "numpat" && name != "channels") {
+  if (name != "numpat" && name != "channels" && name != "shardchannels") {
     return absl::InvalidArgumentError(UnknownSubcommand(arguments));
   }
   if (query.names.size() > (name == "numpat" ? 0 : 1)) {
@@ -60,7 +65,7 @@ std::string ReplyToQuery(const Query& query, const ClientState& client,
   Reply reply(client.protocol);
   if (query.kind == Query::Kind::kPatterns) {
     reply.Count(counts.size());
-  } else if (query.kind == Query::Kind::kChannels) {
+  } else if (query.lists()) {
     reply.Array(counts.size());
     for (const auto& [channel, count] : counts) reply.Bulk(channel);
   } else {
@@ -92,12 +97,15 @@ absl::Span<const Command> MessageCommands() {
   using enum Command::Flag;
   constexpr uint16_t kSubscribes = kSubscription | kNotInMulti;
   static constexpr Command kRows[] = {
-      {"publish", 3, kWrite, {}, RunPublish},
+      {"publish", 3, kWrite, {}, RunPublish<false>},
+      {"spublish", 3, kWrite, {}, RunPublish<true>},
       {.name = "pubsub", .arity = -2, .in_cluster = PubSubCommand},
       {"subscribe", -2, kSubscribes},
       {"psubscribe", -2, kSubscribes},
       {"unsubscribe", -1, kSubscribes},
       {"punsubscribe", -1, kSubscribes},
+      {"ssubscribe", -2, kSubscribes},
+      {"sunsubscribe", -1, kSubscribes},
   };
   return kRows;
 }

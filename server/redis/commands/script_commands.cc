@@ -89,7 +89,7 @@ void ScriptCommand(ClusterContext context) {
       {.name = "flush", .arity = -2, .in_cluster = ScriptFlush},
       {.name = "kill", .arity = 2, .in_cluster = ScriptKill},
   }};
-  const auto row = FindSubcommand(kRows, *context.services, context.arguments);
+  const auto row = FindSubcommand(kRows, context.arguments, context.services);
   if (!row.ok()) return context.done(EncodeError(row.status().message()));
   (*row)->in_cluster(std::move(context));
 }

@@ -57,12 +57,14 @@ class InfoText {
   std::string text_;
 };
 
-void AddServerInfo(const Services& services, InfoText& info) {
+void AddServerInfo(const LocalContext& context, InfoText& info) {
+  const Services& services = context.services;
   const absl::Duration uptime =
       services.backend->MonotonicTime() - services.started_at;
   info.Add("redis_version", kRedisVersion);
   info.Add("kv739_version", kVersion);
-  info.Add("redis_mode", "standalone");
+  info.Add("redis_mode",
+           context.client.asks_sentinel ? "sentinel" : "standalone");
   info.Add("arch_bits", 8 * sizeof(void*));
   info.Add("process_id", ::getpid());
   info.Add("tcp_port", services.port);
@@ -145,7 +147,7 @@ void RoleCommand(const LocalContext& context) {
 void InfoCommand(const LocalContext& context) {
   const Services& services = context.services;
   InfoText info(context.arguments);
-  if (info.Begin("Server")) AddServerInfo(services, info);
+  if (info.Begin("Server")) AddServerInfo(context, info);
   if (info.Begin("Clients")) {
     info.Add("connected_clients", services.clients.size());
     info.Add("maxclients", services.max_connections);
@@ -166,9 +168,9 @@ void InfoCommand(const LocalContext& context) {
     info.Add("keyspace_hits", services.lookups.hits);
     info.Add("keyspace_misses", services.lookups.misses);
     info.Add("pubsub_channels",
-             services.broker->subscriptions().channel_count());
+             services.broker->subscriptions().count(kChannel));
     info.Add("pubsub_patterns",
-             services.broker->subscriptions().pattern_count());
+             services.broker->subscriptions().count(kPattern));
   }
   if (info.Begin("Replication")) {
     info.Add("role", "master");

@@ -15,6 +15,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "kv/request/redis_key_names.h"
+#include "server/redis/messages/subscriptions.h"
 #include "server/redis/protocol/reply.h"
 #include "server/redis/workspace/backend.h"
 
@@ -42,12 +43,16 @@ struct ClientState {
   std::string library_name;
   std::string library_version;
   // Of subscriptions.
-  std::set<std::string> channels;
-  std::set<std::string> patterns;
+  std::array<std::set<std::string>, kTopicKinds.size()> topics;
   const char* last_command = "NULL";
+  bool asks_sentinel = false;  // it has connected to that port
+  bool blocked = false;
   bool closing = false;  // the connection ends after the current reply
 
-  size_t subscriptions() const { return channels.size() + patterns.size(); }
+  size_t subscriptions() const {
+    return topics[kChannel].size() + topics[kPattern].size() +
+           topics[kShard].size();
+  }
 };
 
 struct Services {
@@ -68,6 +73,11 @@ struct Services {
   // Counts an unknown command, or "command|subcommand". Any thread.
   std::function<void(absl::string_view name)> count_unknown =
       [](absl::string_view) {};
+
+  struct Sentinel {
+    std::function<bool()> is_ready = [] { return true; };  // this server
+    std::string host;  // empty: the address that the client has connected to
+  } sentinel;
 
   // Sessions maintain these.
   std::map<uint64_t, const ClientState*> clients;  // by id

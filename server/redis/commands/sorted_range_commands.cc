@@ -1,5 +1,7 @@
 // Commands on a range of a sorted set: by rank, by score or by member.
 #include <algorithm>
+#include <cmath>
+#include <cstdlib>
 #include <optional>
 #include <string>
 #include <vector>
@@ -24,10 +26,12 @@ struct RangeEnd {
   static std::optional<RangeEnd> Parse(By by, absl::string_view text) {
     RangeEnd end{.exclusive = absl::ConsumePrefix(&text, "(")};
     if (by == By::kScore) {
-      const std::optional<double> score =
-          text.empty() ? 0 : kv::ParseScore(text);
-      end.score = score.value_or(0);
-      return score ? std::optional(end) : std::nullopt;
+      // Unlike a score, a bound may overflow.
+      const std::string terminated(text);
+      char* rest = nullptr;
+      end.score = std::strtod(terminated.c_str(), &rest);
+      return *rest == '\0' && !std::isnan(end.score) ? std::optional(end)
+                                                     : std::nullopt;
     }
     if (!end.exclusive && (text == "-" || text == "+")) {
       end.extreme = text[0];
@@ -39,29 +43,46 @@ struct RangeEnd {
   }
 
   // The rank at which the range begins or ends. Ranges by member assume that
-  // all scores are equal.
+  // the members ascend.
   uint64_t RankIn(Collection& set, By by, bool is_max) const {
     const bool upper = is_max != exclusive;
     if (by == By::kScore) return kv::RankOfScore(set, score, upper);
     if (extreme != 0) return extreme == '-' ? 0 : set.size();
-    return kv::RankOfScored(
-        set, kv::ScoreOfValue(set.OrderAt(0, Collection::kByScore)), member,
-        upper);
+    const auto score_at = [&set](uint64_t rank) {
+      return kv::ScoreOfValue(set.OrderAt(rank, Collection::kByScore));
+    };
+    if (set.size() == 0) return 0;
+    if (const double low = score_at(0); low == score_at(set.size() - 1)) {
+      return kv::RankOfScored(set, low, member, upper);
+    }
+    uint64_t low = 0;
+    for (uint64_t high = set.size(); low < high;) {
+      const uint64_t middle = low + (high - low) / 2;
+      bool is_before = false;
+      kv::VisitByScore(set, {.first = middle, .count = 1},
+                       [&](absl::string_view other, double) {
+                         return is_before =
+                                    upper ? other <= member : other < member;
+                       });
+      is_before ? low = middle + 1 : high = middle;
+    }
+    return low;
   }
 };
 
-// The range is in arguments 2 and 3. Null after replying with an error.
+// The range follows the argument `key`. Null after replying with an error.
 Collection* OpenSortedRange(KeyContext& c, By by, bool reverse,
-                            Collection::Span* span) {
+                            Collection::Span* span, size_t key = 1) {
   int64_t start = 0;
   int64_t stop = 0;
   std::optional<RangeEnd> min;
   std::optional<RangeEnd> max;
   if (by == By::kRank) {
-    if (!c.ReadInteger(2, &start) || !c.ReadInteger(3, &stop)) return nullptr;
+    if (!c.ReadInteger(key + 1, &start) || !c.ReadInteger(key + 2, &stop))
+      return nullptr;
   } else {
-    min = RangeEnd::Parse(by, c[reverse ? 3 : 2]);
-    max = RangeEnd::Parse(by, c[reverse ? 2 : 3]);
+    min = RangeEnd::Parse(by, c[key + (reverse ? 2 : 1)]);
+    max = RangeEnd::Parse(by, c[key + (reverse ? 1 : 2)]);
     if (!min || !max) {
       c.reply().Error(by == By::kScore
                           ? "ERR min or max is not a float"
@@ -69,7 +90,7 @@ Collection* OpenSortedRange(KeyContext& c, By by, bool reverse,
       return nullptr;
     }
   }
-  Collection* const set = c.Open(1, ValueType::kSortedSet);
+  Collection* const set = c.Open(key, ValueType::kSortedSet);
   if (set == nullptr) return nullptr;
   if (min && max) {
     span->first = min->RankIn(*set, by, /*is_max=*/false);
@@ -90,12 +111,13 @@ struct RangeOptions {
   bool with_scores = false;
   int64_t offset = 0;
   int64_t limit = -1;
+  size_t key = 1;  // its argument, which is 2 in ZRANGESTORE
 };
 
-// Only ZRANGE is `general`.
+// Only ZRANGE and ZRANGESTORE are `general`.
 bool ReadRangeOptions(const KeyContext& c, bool general, RangeOptions* out) {
-  for (size_t n = 4; n < c.size(); ++n) {
-    if (c.Is(n, "withscores")) {
+  for (size_t n = out->key + 3; n < c.size(); ++n) {
+    if (out->key == 1 && c.Is(n, "withscores")) {
       out->with_scores = true;
     } else if (c.Is(n, "limit") && n + 2 < c.size()) {
       if (!c.ReadInteger(n + 1, &out->offset) ||
@@ -123,22 +145,41 @@ bool ReadRangeOptions(const KeyContext& c, bool general, RangeOptions* out) {
              "BYLEX");
 }
 
+Collection* OpenLimitedRange(KeyContext& c, const RangeOptions& options,
+                             Collection::Span* span) {
+  Collection* const set =
+      OpenSortedRange(c, options.by, options.reverse, span, options.key);
+  if (options.by == By::kRank) return set;
+  // Negative numbers are larger than any range.
+  const uint64_t skipped = std::min<uint64_t>(options.offset, span->count);
+  const uint64_t count =
+      std::min<uint64_t>(options.limit, span->count - skipped);
+  span->first += span->reverse ? span->count - skipped - count : skipped;
+  span->count = count;
+  return set;
+}
+
+void RunZRangeStore(KeyContext& c) {
+  RangeOptions options{.key = 2};
+  Collection::Span span;
+  if (!ReadRangeOptions(c, /*general=*/true, &options)) return;
+  Collection* const set = OpenLimitedRange(c, options, &span);
+  if (set == nullptr) return;
+  Combined result;
+  kv::VisitByScore(*set, span,
+                   [&result](absl::string_view member, double score) {
+                     return result.emplace(member, score).second;
+                   });
+  StoreCombined(c, ValueType::kSortedSet, result);
+}
+
 template <By kBy, bool kReverse>
 void RunZRange(KeyContext& c) {
   RangeOptions options{kBy, kReverse};
   Collection::Span span;
   if (!ReadRangeOptions(c, kBy == By::kRank && !kReverse, &options)) return;
-  Collection* const set =
-      OpenSortedRange(c, options.by, options.reverse, &span);
+  Collection* const set = OpenLimitedRange(c, options, &span);
   if (set == nullptr) return;
-  if (options.by != By::kRank) {
-    // Negative numbers are larger than any range.
-    const uint64_t skipped = std::min<uint64_t>(options.offset, span.count);
-    const uint64_t count =
-        std::min<uint64_t>(options.limit, span.count - skipped);
-    span.first += span.reverse ? span.count - skipped - count : skipped;
-    span.count = count;
-  }
   Reply& reply = c.reply();
   const bool in_pairs = options.with_scores && reply.IsResp3();
   reply.Array(span.count * (options.with_scores && !in_pairs ? 2 : 1));
@@ -196,6 +237,7 @@ absl::Span<const Command> SortedRangeCommands() {
   constexpr uint16_t kErases = kWrite | kRemoves;
   static constexpr Command kRows[] = {
       {"zrange", -4, kRead, kOneKey, RunZRange<By::kRank, false>},
+      {"zrangestore", -5, kWrite, kOneKey, RunZRangeStore},
       {"zrevrange", -4, kRead, kOneKey, RunZRange<By::kRank, true>},
       {"zrangebyscore", -4, kRead, kOneKey, RunZRange<By::kScore, false>},
       {"zrevrangebyscore", -4, kRead, kOneKey, RunZRange<By::kScore, true>},

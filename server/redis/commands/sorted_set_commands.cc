@@ -7,6 +7,7 @@
 
 #include "server/redis/commands/collection_commands.h"
 #include "server/redis/commands/command.h"
+#include "server/redis/commands/held_elements.h"
 
 namespace kv739::redis {
 namespace {
@@ -112,21 +113,26 @@ void RunZRank(KeyContext& c) {
   c.reply().Count(kReverse ? set->size() - 1 - rank : rank);
 }
 
-// `count` is at most the size.
-void PopScored(const KeyContext& c, Collection& set, bool highest,
-               uint64_t count, bool in_pairs) {
-  std::vector<std::string> members;
+// `count` is at most the size. Returns the elements as a Pop does.
+std::vector<std::string> PopScored(const KeyContext& c, Collection& set,
+                                   bool highest, uint64_t count,
+                                   bool in_pairs) {
+  std::vector<std::string> elements;
   kv::VisitByScore(set,
                    {.first = highest ? set.size() - count : 0,
                     .count = count,
                     .reverse = highest},
                    [&](absl::string_view member, double score) {
+                     elements.push_back(kv::ValueOfScore(score).append(
+                         member.data(), member.size()));
                      if (in_pairs) c.reply().Array(2);
-                     c.reply().Bulk(members.emplace_back(member));
+                     c.reply().Bulk(member);
                      ReplyWithScore(c, score);
                      return !c.reply().overflowed();
                    });
-  for (const std::string& member : members) kv::EraseScored(set, member);
+  for (const absl::string_view element : elements)
+    kv::EraseScored(set, element.substr(sizeof(double)));
+  return elements;
 }
 
 template <bool kHighest>
@@ -144,17 +150,26 @@ void RunZPop(KeyContext& c) {
 
 template <bool kHighest>
 void RunBlockingZPop(KeyContext& c) {
-  const auto take = [&c](size_t n, Collection& set) {
-    if (set.size() == 0) return false;
-    c.reply().Array(3);
-    c.reply().Bulk(c[n]);
-    PopScored(c, set, kHighest, 1, /*in_pairs=*/false);
-    return true;
-  };
-  if (ReadTimeout(c, c.size() - 1) &&
-      !TakeOrAwait(c, 1, c.size() - 1, ValueType::kSortedSet, take)) {
-    c.reply().NullArray();
-  }
+  if (!ReadTimeout(c, c.size() - 1)) return;
+  PopFromAny(c, 1, c.size() - 1, Origin::kSorted,
+             [&c](size_t n, Collection& set) {
+               c.reply().Array(3);
+               c.reply().Bulk(c[n]);
+               return PopScored(c, set, kHighest, 1, /*in_pairs=*/false);
+             });
+}
+
+void RunZMPop(KeyContext& c) {
+  MultiPop pop;
+  if (!pop.Read(c, "min", "max")) return;
+  PopFromAny(
+      c, pop.first, pop.end, Origin::kSorted, [&](size_t n, Collection& set) {
+        const uint64_t count = std::min<uint64_t>(pop.count, set.size());
+        c.reply().Array(2);
+        c.reply().Bulk(c[n]);
+        c.reply().Array(count);
+        return PopScored(c, set, pop.from_back, count, /*in_pairs=*/true);
+      });
 }
 
 void RunZCard(KeyContext& c) { ReplyWithSize(c, ValueType::kSortedSet); }
@@ -181,6 +196,8 @@ absl::Span<const Command> SortedSetCommands() {
       {"zpopmax", -2, kPops, kOneKey, RunZPop<true>},
       {"bzpopmin", -3, kPops | kBlocks, {1, -2, 1}, RunBlockingZPop<false>},
       {"bzpopmax", -3, kPops | kBlocks, {1, -2, 1}, RunBlockingZPop<true>},
+      {"zmpop", -4, kPops, {2, 2, 1}, RunZMPop},
+      {"bzmpop", -5, kPops | kBlocks, {3, 3, 1}, RunZMPop},
       {"zscan", -3, kRead, kOneKey, RunZScan},
       {"zrandmember", -2, kRead, kOneKey, RunZRandMember},
   };

@@ -1,32 +1,24 @@
-// Commands on streams, without consumer groups.
+// Commands on the entries of streams.
+#include "server/redis/commands/stream_commands.h"
+
 #include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "server/redis/commands/collection_commands.h"
 #include "server/redis/commands/command.h"
 
 namespace kv739::redis {
 namespace {
 
-using kv::StreamId;
-
-constexpr StreamId kLastStreamId = {UINT64_MAX, UINT64_MAX};
 constexpr absl::string_view kInvalidStreamId =
     "ERR Invalid stream ID specified as stream command argument";
 // With ~, Redis removes whole nodes of this size, and at most 100 of them.
 constexpr uint64_t kEntriesOfNode = 100;
-
-bool ReadStreamId(const KeyContext& c, absl::string_view text, StreamId* id,
-                  uint64_t if_no_sequence = 0) {
-  const std::optional<StreamId> parsed = StreamId::Parse(text, if_no_sequence);
-  *id = parsed.value_or(StreamId());
-  return parsed || c.Fail(kInvalidStreamId);
-}
 
 StreamId IdAfter(StreamId id) {
   return id.sequence == UINT64_MAX ? StreamId{id.ms + 1, 0}
@@ -108,16 +100,28 @@ struct Trim {
   }
 };
 
+bool CanClear(const Collection& stream, uint64_t count) {
+  return count == stream.size() && !stream.has_groups();
+}
+
+void CountRemoved(Collection& stream, uint64_t count, StreamId deleted = {}) {
+  const kv::StreamCounts before = kv::StreamCounts::Of(stream);
+  kv::StreamCounts{before.removed + count,
+                   std::max(before.highest_deleted, deleted)}
+      .StoreIn(stream);
+}
+
 void EraseOldest(Collection& stream, uint64_t count) {
   if (count == 0) return;
-  count == stream.size() ? stream.Clear()
-                         : stream.Erase(Collection::kMain, 0, count);
+  CanClear(stream, count) ? stream.Clear()
+                          : stream.Erase(Collection::kMain, 0, count);
+  CountRemoved(stream, count);
 }
 
 // False if `count` takes several parts: then it has removed the first, and the
 // command will run again.
 bool FitsOnePart(KeyContext& c, Collection& stream, uint64_t count) {
-  if (count == stream.size()) return true;
+  if (CanClear(stream, count)) return true;
   const uint64_t part = c.PartOfRemoval(stream, {.count = count});
   if (part == count) return true;
   EraseOldest(stream, part);
@@ -196,53 +200,18 @@ void RunXDel(KeyContext& c) {
     const uint64_t rank = stream->LowerBound(Collection::kMain, id.Order());
     if (stream->OrderAt(rank) != id.Order()) continue;
     stream->Erase(Collection::kMain, rank);
+    CountRemoved(*stream, 1, id);
     ++erased;
   }
   c.reply().Integer(erased);
 }
 
-void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span,
-                      size_t max_bytes) {
-  reply.Array(span.count);
-  stream.Visit(span, [&](absl::string_view order, absl::string_view entry) {
-    const std::vector<absl::string_view> words = kv::DecodeWords(entry);
-    reply.Array(2);
-    reply.Bulk(StreamId::OfOrder(order).ToString());
-    reply.Array(words.size());
-    for (const absl::string_view word : words) reply.Bulk(word);
-    return reply.size() <= max_bytes;
-  });
-}
-
-struct IntervalEnd {
-  StreamId id;
-  bool exclusive = false;
-
-  bool Read(const KeyContext& c, absl::string_view text, bool is_end) {
-    if (text == "-" || text == "+") {
-      id = text == "+" ? kLastStreamId : StreamId();
-      return true;
-    }
-    exclusive = absl::ConsumePrefix(&text, "(");
-    if (!ReadStreamId(c, text, &id, is_end ? UINT64_MAX : 0)) return false;
-    return !exclusive || id != (is_end ? StreamId() : kLastStreamId) ||
-           c.Fail(absl::StrCat("ERR invalid ", is_end ? "end" : "start",
-                               " ID for the interval"));
-  }
-  uint64_t RankIn(Collection& stream, bool is_end) const {
-    if (id == kLastStreamId && is_end && !exclusive) return stream.size();
-    return is_end != exclusive
-               ? stream.UpperBound(Collection::kMain, id.Order())
-               : stream.LowerBound(Collection::kMain, id.Order());
-  }
-};
-
 template <bool kReverse>
 void RunXRange(KeyContext& c) {
-  IntervalEnd start;
-  IntervalEnd end;
-  if (!start.Read(c, c[kReverse ? 3 : 2], false) ||
-      !end.Read(c, c[kReverse ? 2 : 3], true)) {
+  StreamId start;
+  StreamId end;
+  if (!ReadIntervalEnd(c, c[kReverse ? 3 : 2], false, &start) ||
+      !ReadIntervalEnd(c, c[kReverse ? 2 : 3], true, &end)) {
     return;
   }
   int64_t count = INT64_MAX;
@@ -257,8 +226,11 @@ void RunXRange(KeyContext& c) {
     return c.keys().Read(c.Key(1)) == nullptr ? c.reply().Array(0)
                                               : c.reply().NullArray();
   }
-  const uint64_t first = start.RankIn(*stream, false);
-  const uint64_t last = std::max(first, end.RankIn(*stream, true));
+  const uint64_t first = stream->LowerBound(Collection::kMain, start.Order());
+  const uint64_t last =
+      end == kLastStreamId
+          ? stream->size()
+          : std::max(first, stream->UpperBound(Collection::kMain, end.Order()));
   const uint64_t taken = std::min<uint64_t>(count, last - first);
   AddStreamEntries(c.reply(), *stream,
                    {.first = kReverse ? last - taken : first,
@@ -267,83 +239,156 @@ void RunXRange(KeyContext& c) {
                    c.reply().limit());
 }
 
-struct StreamRead {
-  int64_t count = 0;  // 0: all
-  int64_t block_ms = -1;
-  size_t first = 1;  // the argument with the first key
-  size_t streams = 0;
-
-  bool Read(const KeyContext& c) {
-    for (; first + 1 < c.size() && !c.Is(first, "streams"); first += 2) {
-      if (c.Is(first, "count")) {
-        if (!c.ReadInteger(first + 1, &count)) return false;
-      } else if (!c.Is(first, "block")) {
-        return c.Fail(kSyntaxError);
-      } else if (!ParseInteger(c[first + 1])) {
-        return c.Fail("ERR timeout is not an integer or out of range");
-      } else if (!c.ReadAtLeast(first + 1, 0, "ERR timeout is negative",
-                                &block_ms)) {
-        return false;
-      }
-    }
-    if (++first >= c.size()) return c.Fail(kSyntaxError);
-    streams = (c.size() - first) / 2;
-    return first + 2 * streams == c.size() ||
-           c.Fail(
-               "ERR Unbalanced XREAD list of streams: for each stream key an "
-               "ID "
-               "or '$' must be specified.");
-  }
-};
-
 // Later attempts keep the ids that $ stood for in the first.
 void RunXRead(KeyContext& c) {
   StreamRead read;
-  if (!read.Read(c)) return;
-  const size_t end = read.first + read.streams;
-  Attempt* const attempt = read.block_ms < 0 ? nullptr : c.call().attempt.get();
-  if (attempt != nullptr) {
-    BeginAttempt(c, absl::Milliseconds(read.block_ms));
-    attempt->arguments = c.call().arguments;
-  }
-  for (size_t n = read.first; n < end; ++n) c.keys().Prefetch(c.Key(n));
-  Reply found(c.reply().protocol(), SIZE_MAX / 2);
-  size_t count = 0;
-  for (size_t n = read.first; n < end; ++n) {
+  if (!read.Read(c, /*of_group=*/false)) return;
+  Attempt* const attempt = read.attempt;
+  if (attempt != nullptr) attempt->arguments = c.call().arguments;
+  std::vector<std::pair<Collection*, StreamId>> sources(read.streams);
+  for (size_t n = read.first; n < read.end(); ++n) {
+    auto& [stream, after] = sources[n - read.first];
     if (attempt != nullptr && !c.CheckNewKey(n)) return;
-    Collection* const stream =
-        c.keys().Open(c.Key(n), ValueType::kStream, c.Random());
+    stream = c.keys().Open(c.Key(n), ValueType::kStream, c.Random());
     if (stream == nullptr && attempt != nullptr && !attempt->is_first) continue;
     if (stream == nullptr) return c.reply().Error(kWrongType);
-    StreamId after = StreamId::OfOrder(stream->last_id());
+    after = StreamId::OfOrder(stream->last_id());
     const std::string& id = c[n + read.streams];
+    if (id == ">") {
+      return c.reply().Error(
+          "ERR The > ID can be specified only when calling XREADGROUP using "
+          "the GROUP <group> <consumer> option.");
+    }
     if (id != "$" && !ReadStreamId(c, id, &after)) return;
     if (attempt != nullptr)
       attempt->arguments[n + read.streams] = after.ToString();
-    if (after.Order() >= stream->last_id()) continue;
-    const uint64_t first = stream->UpperBound(Collection::kMain, after.Order());
-    const uint64_t taken = std::min<uint64_t>(
-        read.count <= 0 ? INT64_MAX : read.count, stream->size() - first);
-    if (taken == 0) continue;
-    ++count;
-    if (!found.IsResp3()) found.Array(2);
-    found.Bulk(c[n]);
-    AddStreamEntries(found, *stream, {.first = first, .count = taken},
-                     c.reply().limit());
   }
-  if (count > 0) {
-    found.IsResp3() ? c.reply().Map(count) : c.reply().Array(count);
-    return c.reply().Encoded(found.Take());
-  }
-  for (size_t n = read.first; attempt != nullptr && n < end; ++n) {
-    attempt->awaited.push_back({c.Key(n), c.keys().VersionOf(c.Key(n))});
-  }
-  c.reply().NullArray();
+  read.Answer(c, [&](size_t n, Reply& reply) {
+    const auto [stream, after] = sources[n - read.first];
+    if (stream == nullptr) return false;
+    const Collection::Span span = read.After(*stream, after);
+    AddStreamEntries(reply, *stream, span, c.reply().limit());
+    return span.count > 0;
+  });
 }
 
 void RunXLen(KeyContext& c) { ReplyWithSize(c, ValueType::kStream); }
 
 }  // namespace
+
+bool ReadStreamId(const KeyContext& c, absl::string_view text, StreamId* id,
+                  uint64_t if_no_sequence) {
+  const std::optional<StreamId> parsed = StreamId::Parse(text, if_no_sequence);
+  *id = parsed.value_or(StreamId());
+  return parsed || c.Fail(kInvalidStreamId);
+}
+
+bool ReadIntervalEnd(const KeyContext& c, absl::string_view text, bool is_end,
+                     StreamId* id) {
+  *id = text == "+" ? kLastStreamId : StreamId();
+  if (text == "-" || text == "+") return true;
+  const bool exclusive = absl::ConsumePrefix(&text, "(");
+  if (!ReadStreamId(c, text, id, is_end ? UINT64_MAX : 0)) return false;
+  if (!exclusive) return true;
+  if (*id == (is_end ? StreamId() : kLastStreamId)) {
+    return c.Fail(absl::StrCat("ERR invalid ", is_end ? "end" : "start",
+                               " ID for the interval"));
+  }
+  *id = is_end
+            ? StreamId{id->ms - (id->sequence == 0 ? 1 : 0), id->sequence - 1}
+            : IdAfter(*id);
+  return true;
+}
+
+void AddStreamEntry(Reply& reply, absl::string_view order,
+                    absl::string_view entry) {
+  const std::vector<absl::string_view> words = kv::DecodeWords(entry);
+  reply.Array(2);
+  reply.Bulk(StreamId::OfOrder(order).ToString());
+  reply.Array(words.size());
+  for (const absl::string_view word : words) reply.Bulk(word);
+}
+
+void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span,
+                      size_t max_bytes) {
+  reply.Array(span.count);
+  stream.Visit(span, [&](absl::string_view order, absl::string_view entry) {
+    AddStreamEntry(reply, order, entry);
+    return reply.size() <= max_bytes;
+  });
+}
+
+bool StreamRead::Read(const KeyContext& c, bool of_group) {
+  int64_t most = 0;
+  int64_t block_ms = -1;
+  for (; first < c.size() && (first + 1 == c.size() || !c.Is(first, "streams"));
+       ++first) {
+    const size_t more = c.size() - first - 1;
+    const bool is_noack = c.Is(first, "noack");
+    if (more > 0 && c.Is(first, "count")) {
+      if (!c.ReadInteger(++first, &most)) return false;
+    } else if (more > 0 && c.Is(first, "block")) {
+      if (!c.ReadAtLeast(++first, INT64_MIN,
+                         "ERR timeout is not an integer or out of range",
+                         &block_ms))
+        return false;
+      if (block_ms < 0) return c.Fail("ERR timeout is negative");
+    } else if (!is_noack && (more < 2 || !c.Is(first, "group"))) {
+      return c.Fail(kSyntaxError);
+    } else if (!of_group) {
+      return c.Fail(absl::StrCat("ERR The ", absl::AsciiStrToUpper(c[first]),
+                                 " option is only supported by XREADGROUP. You "
+                                 "called XREAD instead."));
+    } else if (is_noack) {
+      acknowledges = false;
+    } else {
+      group = first + 1;
+      first += 2;
+    }
+  }
+  if (++first >= c.size()) return c.Fail(kSyntaxError);
+  streams = (c.size() - first) / 2;
+  if (end() + streams != c.size()) {
+    return c.Fail(
+        "ERR Unbalanced XREAD list of streams: for each stream key an ID or "
+        "'$' must be specified.");
+  }
+  if (of_group && group == 0)
+    return c.Fail("ERR Missing GROUP option for XREADGROUP");
+  if (most > 0) count = most;
+  if (block_ms >= 0) attempt = c.call().attempt.get();
+  if (attempt != nullptr) BeginAttempt(c, absl::Milliseconds(block_ms));
+  for (size_t n = first; n < end(); ++n) c.keys().Prefetch(c.Key(n));
+  return true;
+}
+
+Collection::Span StreamRead::After(Collection& stream, StreamId id) const {
+  if (id.Order() >= stream.last_id()) return {.count = 0};
+  const uint64_t rank = stream.UpperBound(Collection::kMain, id.Order());
+  return {.first = rank, .count = std::min(count, stream.size() - rank)};
+}
+
+void StreamRead::Answer(KeyContext& c,
+                        absl::FunctionRef<bool(size_t, Reply&)> add) const {
+  Reply found(c.reply().protocol(), SIZE_MAX / 2);
+  size_t arrays = 0;
+  for (size_t n = first; n < end() && found.size() <= c.reply().limit(); ++n) {
+    Reply one(found.protocol(), found.limit());
+    if (!one.IsResp3()) one.Array(2);
+    one.Bulk(c[n]);
+    if (!add(n, one)) continue;
+    ++arrays;
+    found.Encoded(one.Take());
+  }
+  if (arrays > 0) {
+    found.IsResp3() ? c.reply().Map(arrays) : c.reply().Array(arrays);
+    return c.reply().Encoded(found.Take());
+  }
+  for (size_t n = first; attempt != nullptr && n < end(); ++n) {
+    attempt->awaited.push_back({c.Key(n), c.keys().VersionOf(c.Key(n))});
+  }
+  c.reply().NullArray();
+}
 
 absl::Span<const Command> StreamCommands() {
   using enum Command::Flag;

@@ -14,8 +14,8 @@ namespace kv739::redis {
 
 // The arity of a row counts both words. A failure has the client's error.
 inline absl::StatusOr<const Command*> FindSubcommand(
-    absl::Span<const Command> rows, const Services& services,
-    const Arguments& arguments) {
+    absl::Span<const Command> rows, const Arguments& arguments,
+    const Services* counts_unknown = nullptr) {
   const std::string name = absl::AsciiStrToLower(
       absl::StrCat(arguments[0], "|", Excerpt(arguments[1])));
   for (const Command& row : rows) {
@@ -23,14 +23,14 @@ inline absl::StatusOr<const Command*> FindSubcommand(
     if (row.TakesArguments(arguments.size())) return &row;
     return absl::InvalidArgumentError(WrongArity(name));
   }
-  services.count_unknown(name);
+  if (counts_unknown != nullptr) counts_unknown->count_unknown(name);
   return absl::NotFoundError(UnknownSubcommand(arguments));
 }
 
 // For rows with `local` handlers.
 inline void RunSubcommand(absl::Span<const Command> rows,
                           const LocalContext& context) {
-  const auto row = FindSubcommand(rows, context.services, context.arguments);
+  const auto row = FindSubcommand(rows, context.arguments, &context.services);
   if (!row.ok()) return context.reply.Error(row.status().message());
   (*row)->local(context);
 }

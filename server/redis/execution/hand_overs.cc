@@ -5,7 +5,7 @@
 
 #include "kv/base/checksum.h"
 #include "raft/planted.h"
-#include "server/redis/commands/list_commands.h"
+#include "server/redis/commands/held_elements.h"
 
 namespace kv739::redis {
 namespace {
@@ -13,6 +13,8 @@ namespace {
 constexpr absl::Duration kSettlePause = absl::Milliseconds(25);
 constexpr int kMostSettleAttempts = 16;
 constexpr size_t kMostSettledAtOnce = 1000;
+// The rest of the hold is for putting the element back.
+constexpr absl::Duration kDeliveryTimeout = absl::Milliseconds(kHeldMs * 2 / 3);
 
 void EndDelivery(HandOvers::Entry* entry) {
   entry->returns = !std::exchange(entry->is_delivered, nullptr)() &&
@@ -63,10 +65,14 @@ void HandOvers::Add(Entry entry) {
   backend_->After(kSettlePause, [this] { Settle(); });
 }
 
-void HandOvers::OnClosed(uint64_t client) {
+bool HandOvers::OnClosed(uint64_t client) {
+  bool returns = false;
   for (Entry& entry : entries_) {
-    if (entry.client == client && entry.is_delivered) EndDelivery(&entry);
+    if (entry.client != client || !entry.is_delivered) continue;
+    EndDelivery(&entry);
+    returns = returns || entry.returns;
   }
+  return returns;
 }
 
 void HandOvers::Settle() {
@@ -74,6 +80,9 @@ void HandOvers::Settle() {
   std::map<std::pair<std::string, std::string>, std::vector<Entry>> lists;
   for (Entry& entry : std::exchange(entries_, {})) {
     if (entry.is_delivered && entry.is_delivered()) EndDelivery(&entry);
+    if (entry.is_delivered &&
+        backend_->MonotonicTime() > entry.replied_at + kDeliveryTimeout)
+      entry.give_up();
     std::vector<Entry>* const same =
         entry.is_delivered
             ? nullptr

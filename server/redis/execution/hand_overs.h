@@ -1,7 +1,6 @@
-// The second step of blocking pops. The cluster holds their elements until TCP
-// has acknowledged the reply; if the connection ends before that, they return
-// to their list. What this server fails to settle is delivered again after 30
-// s.
+// The second step of blocking pops. The cluster holds their elements until the
+// client has received the reply, and they return if it never will. What this
+// server fails to settle is delivered again after kHeldMs.
 //
 // Threads: the listener's.
 #ifndef KV739_SERVER_REDIS_EXECUTION_HAND_OVERS_H_
@@ -26,13 +25,16 @@ class HandOvers {
     std::function<bool()> is_delivered;  // null once the connection has ended
     bool returns = true;                 // then
     int attempts = 0;
+    std::function<void()> give_up;  // ends the connection
+    absl::Duration replied_at;
   };
 
   HandOvers(Backend* backend, Executor* executor)
       : backend_(backend), executor_(executor) {}
 
   void Add(Entry entry);
-  void OnClosed(uint64_t client);
+  // True if an element returns, so the rest of its reply must not be sent.
+  bool OnClosed(uint64_t client);
   bool idle() const { return entries_.empty() && settling_ == 0; }
 
  private:

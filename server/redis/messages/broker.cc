@@ -1,7 +1,9 @@
 #include "server/redis/messages/broker.h"
 
+#include <iterator>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
 #include "kv/base/page_key.h"
@@ -34,9 +36,8 @@ Broker::Broker(Backend* backend, const EngineOptions& options)
       last_query_(options.server_id) {}
 
 void Broker::Listen(Done done) {
-  if (listening_) return done("");
   waiting_.push_back(std::move(done));
-  if (watch_ == nullptr) StartWatch();
+  watch_ == nullptr ? StartWatch() : Mark();
 }
 
 void Broker::StartWatch() {
@@ -64,7 +65,10 @@ void Broker::TakeEvents(const std::shared_ptr<kv::Watch>& watch) {
       return StopWatch(DescribeFailure(*batch.error));
     return backend_->After(kPauseAfterFailedWatch, again);
   }
-  if (batch.started && !std::exchange(started_, true)) ShowPresence();
+  if (batch.started && !std::exchange(started_, true)) {
+    Mark();
+    RenewPresence();
+  }
   for (kv::WatchEvent& event : batch.events) {
     if (event.kind == kv::WatchEvent::Kind::kPut)
       unread_.push_back(std::move(event.value));
@@ -86,37 +90,54 @@ void Broker::TakeEvents(const std::shared_ptr<kv::Watch>& watch) {
 
 void Broker::StopWatch(const std::string& error) {
   std::exchange(watch_, nullptr)->Close();
-  started_ = listening_ = false;
+  started_ = false;
   unread_.clear();
   if (KV739_PLANTED(Y5_gap_in_messages_is_silent) && !subscriptions_.empty())
     return StartWatch();
   subscriptions_.ForEachSubscriber([](Subscriber* one) { one->OnGap(); });
-  for (Done& done : std::exchange(waiting_, {})) done(error);
+  absl::c_move(std::exchange(waiting_, {}), std::back_inserter(marking_));
+  for (Done& done : std::exchange(marking_, {})) done(error);
 }
 
-// Subscribing works even if this write fails.
-void Broker::ShowPresence() {
-  Put(kv::kPresenceId, "",
-      [this, weak = std::weak_ptr(watch_)](const kv::Result& result) {
-        if (watch_ == nullptr || weak.lock() != watch_) return;
+// Subscriptions begin when the watch returns this write. They also work if it
+// fails.
+void Broker::Mark() {
+  if (!started_ || waiting_.empty() || !marking_.empty()) return;
+  marking_.swap(waiting_);
+  mark_ = ++last_query_;
+  Put(kv::kPresenceId,
+      kv::EncodeFields(MessageRecord(QueryAnswer{mark_, server_id_})),
+      [this, id = mark_](const kv::Result& result) {
+        if (id != mark_ || marking_.empty()) return;
         if (result.code == kv::Code::kUnsupported)
           return StopWatch(DescribeFailure(result));
-        listening_ = true;
-        for (Done& done : std::exchange(waiting_, {})) done("");
-        backend_->After(kPresencePause, [this, weak] {
-          if (watch_ == nullptr || weak.lock() != watch_) return;
-          if (subscriptions_.empty() && queries_.empty()) {
-            StopWatch("");
-            kv::Request absent{{kv::Action::kDelete, PageOf(kv::kPresenceId)}};
-            absent.extension = kv::Extend();
-            return backend_->Execute(sender_, std::move(absent), timeout_,
-                                     [](const kv::Result&) {});
-          }
-          subscriptions_.ForEachSubscriber(
-              [](Subscriber* one) { one->CheckCredentials(); });
-          ShowPresence();
-        });
+        backend_->After(result.ok() ? timeout_ : absl::ZeroDuration(),
+                        [this, id] { OnMark(id); });
       });
+}
+
+void Broker::OnMark(uint64_t id) {
+  if (id != mark_) return;
+  for (Done& done : std::exchange(marking_, {})) done("");
+  Mark();
+}
+
+void Broker::RenewPresence() {
+  backend_->After(kPresencePause, [this, weak = std::weak_ptr(watch_)] {
+    if (watch_ == nullptr || weak.lock() != watch_) return;
+    if (subscriptions_.empty() && queries_.empty() && marking_.empty()) {
+      StopWatch("");
+      kv::Request absent{{kv::Action::kDelete, PageOf(kv::kPresenceId)}};
+      absent.extension = kv::Extend();
+      return backend_->Execute(sender_, std::move(absent), timeout_,
+                               [](const kv::Result&) {});
+    }
+    subscriptions_.ForEachSubscriber(
+        [](Subscriber* one) { one->CheckCredentials(); });
+    Put(kv::kPresenceId, "", [this, weak](const kv::Result&) {
+      if (watch_ != nullptr && weak.lock() == watch_) RenewPresence();
+    });
+  });
 }
 
 std::string Broker::PageOf(uint64_t page_id) const {
@@ -134,10 +155,12 @@ void Broker::Put(uint64_t page_id, std::string value, Backend::Done done) {
 }
 
 void Broker::OnRecord(const MessageRecord& record) {
-  if (const auto* message = std::get_if<Message>(&record)) {
-    subscriptions_.Deliver(message->channel, message->payload);
+  if (const Message* message = MessageIn(record)) {
+    subscriptions_.Deliver(
+        std::holds_alternative<Message>(record) ? kChannel : kShard,
+        message->channel, message->payload);
   } else if (const auto* answer = std::get_if<QueryAnswer>(&record)) {
-    OnAnswer(*answer);
+    answer->id == mark_ ? OnMark(mark_) : OnAnswer(*answer);
   } else if (const Query& query = std::get<Query>(record);
              !queries_.contains(query.id)) {
     std::string own;
@@ -156,14 +179,16 @@ void Broker::OnRecord(const MessageRecord& record) {
 std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
   if (query.kind == Query::Kind::kPatterns) return subscriptions_.Patterns();
   Subscriptions::Counts counts;
+  const TopicKind kind =
+      query.kind > Query::Kind::kPatterns ? kShard : kChannel;
   for (const std::string& name : query.names) {
-    if (query.kind == Query::Kind::kSubscribers) {
-      counts[name] = subscriptions_.SubscribersOf(name);
+    if (!query.lists()) {
+      counts[name] = subscriptions_.SubscribersOf(kind, name);
     } else if (absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
                pattern.ok()) {
       const absl::Duration end = backend_->MonotonicTime() + kQueryTime / 2;
       return subscriptions_.ChannelsMatching(
-          *pattern, [&] { return backend_->MonotonicTime() < end; });
+          kind, *pattern, [&] { return backend_->MonotonicTime() < end; });
     }
   }
   return counts;

@@ -32,7 +32,8 @@ class Broker {
   Broker(Backend* backend, const EngineOptions& options);
 
   Subscriptions& subscriptions() { return subscriptions_; }
-  // After a success, every later message reaches the subscriptions.
+  // After a success, every later message reaches the subscriptions, and no
+  // earlier one does.
   void Listen(Done done);
   // Adds up the answers of all servers that respond within a second.
   void Ask(Query query, Answered done);
@@ -47,7 +48,9 @@ class Broker {
   void StartWatch();
   void TakeEvents(const std::shared_ptr<kv::Watch>& watch);
   void StopWatch(const std::string& error);
-  void ShowPresence();
+  void Mark();
+  void OnMark(uint64_t id);
+  void RenewPresence();
   void OnRecord(const MessageRecord& record);
   // None if that takes too long.
   std::optional<Subscriptions::Counts> CountsFor(const Query& query);
@@ -65,8 +68,9 @@ class Broker {
   std::shared_ptr<kv::Watch> watch_;
   std::deque<std::string> unread_;  // records that were taken from the watch
   bool started_ = false;            // the watch
-  bool listening_ = false;  // and the first presence was written, or has failed
-  std::vector<Done> waiting_;
+  std::vector<Done> waiting_;       // for the next mark
+  std::vector<Done> marking_;       // for the watch to reach this one
+  uint64_t mark_ = 0;
   std::map<uint64_t, OpenQuery> queries_;
   uint64_t last_query_;
 };

@@ -20,23 +20,32 @@ struct Message {
   }
 };
 
+struct ShardMessage : Message {};
+
 // PUBSUB, to all servers.
 struct Query {
   enum class Kind : uint8_t {
     kChannels,
     kSubscribers,
     kPatterns,
-    kLast = kPatterns
+    kShardChannels,
+    kShardSubscribers,
+    kLast = kShardSubscribers
   };
 
+  bool lists() const {
+    return kind == Kind::kChannels || kind == Kind::kShardChannels;
+  }
+
   Kind kind = Kind::kChannels;
-  std::vector<std::string> names;  // of channels, or for kChannels one pattern
+  std::vector<std::string> names;  // of channels, or one pattern for them
   uint64_t id = 0;
   static auto Fields(auto& self) {
     return std::tie(self.kind, self.names, self.id);
   }
 };
 
+// One that answers no query marks a place in the feed.
 struct QueryAnswer {
   uint64_t id = 0;
   uint64_t server = 0;
@@ -47,7 +56,12 @@ struct QueryAnswer {
   }
 };
 
-using MessageRecord = std::variant<Message, Query, QueryAnswer>;
+using MessageRecord = std::variant<Message, Query, QueryAnswer, ShardMessage>;
+
+inline const Message* MessageIn(const MessageRecord& record) {
+  if (const auto* sharded = std::get_if<ShardMessage>(&record)) return sharded;
+  return std::get_if<Message>(&record);
+}
 
 }  // namespace kv739::redis
 

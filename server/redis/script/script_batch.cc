@@ -114,7 +114,9 @@ class ScriptBatch {
         return OnListKeys(payload);
       case ScriptMessageKind::kReceivers: {
         const auto& count = pass_.options->count_receivers;
-        return kv::EncodeFields(count ? count(payload) : uint64_t{0});
+        return kv::EncodeFields(count ? count(absl::ClippedSubstr(payload, 1),
+                                              absl::StartsWith(payload, "s"))
+                                      : uint64_t{0});
       }
       default:
         return std::nullopt;
@@ -248,9 +250,8 @@ class ScriptBatch {
     }
     for (kv::Reader in(step.value); !in.done();) {
       MessageRecord record;
-      const auto* const message = kv::ReadFields(&in, &record)
-                                      ? std::get_if<Message>(&record)
-                                      : nullptr;
+      const auto* const message =
+          kv::ReadFields(&in, &record) ? MessageIn(record) : nullptr;
       if (message == nullptr || !IsGranted(*jobs_.front().identity,
                                            message->channel, /*writes=*/true)) {
         return false;

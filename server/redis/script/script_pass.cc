@@ -3,6 +3,7 @@
 #include <memory>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
 #include "server/redis/script/script_messages.h"
 #include "server/redis/workspace/evaluation.h"
@@ -100,9 +101,10 @@ bool ServeScriptPass(absl::string_view request, ScriptInterpreter* interpreter,
   if (jobs.empty()) return false;
 
   EngineOptions options = OptionsOfRequest(given);
-  options.count_receivers = [send](absl::string_view channel) {
+  options.count_receivers = [send](absl::string_view channel, bool sharded) {
     return kv::DecodeFields<uint64_t>(
-               send(ScriptMessageKind::kReceivers, channel))
+               send(ScriptMessageKind::kReceivers,
+                    absl::StrCat(sharded ? "s" : "c", channel)))
         .value_or(0);
   };
   Workspace keys(&fetched, /*may_defer=*/false, &options);

@@ -47,16 +47,17 @@ struct EngineOptions {
   bool exec_error_array = false;
   uint64_t server_id = 0;  // random, with its lowest byte 0
   // The subscribers of a channel on this server. Any thread.
-  std::function<uint64_t(absl::string_view)> count_receivers = {};
+  std::function<uint64_t(absl::string_view, bool sharded)> count_receivers = {};
   // A server runs another's batches only if these are equal.
   std::string settings = {};
   // Of this server. Both may be empty.
   server::ReplicaReader read_replica = {};
   std::function<bool(raft::GroupId)> leads = {};
 
-  bool HasCollections() const {
-    return !map || map()->feature_level >= kv::kCollectionLevel;
+  bool HasLevel(uint32_t level) const {
+    return !map || map()->feature_level >= level;
   }
+  bool HasCollections() const { return HasLevel(kv::kCollectionLevel); }
   bool RunsAtLeader() const {
     return map && map()->feature_level >= kv::kRedisBatchLevel;
   }

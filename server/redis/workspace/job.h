@@ -27,6 +27,9 @@ class KeyContext;
 class JobOwner;
 struct Command;
 
+// After this time, blocking pops put a held element back.
+inline constexpr kv::Millis kHeldMs = 30'000;
+
 // A popped element that the cluster holds until the client has received it.
 struct HeldElement {
   std::string list;  // the stored key

@@ -95,6 +95,7 @@ class KeyContext {
   uint64_t removed_before() const { return call_.removed.value_or(0); }
 
   // These reply with the error if they return false.
+  bool CheckLevel(uint32_t level) const;
   bool CheckNewKey(size_t n) const;
   bool CheckValueSize(size_t bytes) const;
   bool CheckString(const Value* value) const;  // null passes

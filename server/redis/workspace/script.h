@@ -45,7 +45,7 @@ enum class ScriptMessageKind : uint8_t {
   kSource,      // a SHA-1
   kPermission,  // a PermissionQuestion; the answer is the error
   kListKeys,    // a ListQuestion; RESP
-  kReceivers,   // a channel; their number
+  kReceivers,   // "s" if it is sharded or else "c", and a channel; their number
   kLast = kReceivers,
 };
 inline bool NeedsAnswer(ScriptMessageKind kind) {

@@ -36,6 +36,10 @@ class ServerScan {
     bool wanted = true;  // more is to be read about it
 
     std::string cursor;  // in a collection, after its first part
+    // Of a stream with consumer groups: its element "counts", and after its
+    // entries the groups whose pending entries are yet to be read.
+    kv::Element counts;
+    std::vector<std::string> groups;
     bool IsCollection() const {
       return wanted && kv::IsCollection(record.type);
     }
@@ -57,6 +61,8 @@ class ServerScan {
   // The next part of the first entry, in server_scan_elements.cc.
   absl::Status ReadElements(Record* part);
   absl::Status ReadStreamState(Entry* stream);
+  absl::Status ReadGroups(Entry* stream, Record* part);
+  absl::Status ReadPending(Entry* stream, Record* part);
   absl::Status RequestElements(Entry* entry, Record* part);
   void RequestValues();
   absl::Status ReceiveHash(Entry* entry);

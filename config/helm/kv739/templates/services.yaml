@@ -30,3 +30,4 @@ spec:
     - {name: kv739, port: 50051, targetPort: kv739}
     - {name: https, port: 8080, targetPort: https}
     - {name: redis, port: 6379, targetPort: redis}
+    - {name: sentinel, port: 26379, targetPort: sentinel}

@@ -31,8 +31,8 @@ class DirectReadsTest : public ::testing::Test {
   }
 
   EngineOptions Options() {
-    auto map = std::make_shared<kv::ClusterMap>(
-        kv::InitialClusterMap(*kv::ParseClusterFile("host:1\n", "cluster")));
+    auto map = std::make_shared<kv::ClusterMap>(kv::InitialClusterMap(
+        *kv::ParseClusterFile("a:1\nb:1\nc:1\n", "cluster")));
     map->feature_level = kv::kFeatureLevel;
     return {
         .map = [map] { return map; },

@@ -15,6 +15,7 @@ namespace {
 
 using ::testing::AnyOf;
 using ::testing::ElementsAre;
+using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 class QueueTest : public ::testing::Test {
@@ -187,6 +188,68 @@ TEST_F(QueueTest, AnElementIsDeliveredAgainIfItsServerSaysNothing) {
   EXPECT_EQ(Other("BLPOP q 1"), "*-1");
   backend_.time += absl::Seconds(31);
   EXPECT_EQ(Other("BLPOP q 1"), "*2 $1 q $1 1");
+}
+
+TEST_F(QueueTest, AllOverdueElementsReturnTogetherInTheirOrder) {
+  Other("RPUSH q 1 2 3 4");
+  client_->acknowledges = false;
+  for (int n = 0; n < 3; ++n) {
+    Run(*client_, "BLPOP q 0");
+    backend_.time += absl::Milliseconds(2);
+  }
+  backend_.time += absl::Seconds(31);
+  EXPECT_EQ(Other("BLPOP q 1"), "*2 $1 q $1 1");
+  EXPECT_EQ(Other("LRANGE q 0 -1"), "*3 $1 2 $1 3 $1 4");
+}
+
+TEST_F(QueueTest, AMemberReturnsWithItsScoreUnlessItWasAddedAgain) {
+  Other("ZADD z 1 a 2 b 3 c");
+  client_->acknowledges = false;
+  Run(*client_, "BZMPOP 0 1 z MIN COUNT 2");
+  Run(*client_, "BZPOPMAX z 0");
+  Other("ZADD z 9 a");
+  client_.reset();
+  backend_.RunUntilIdle();
+  EXPECT_EQ(Other("ZRANGE z 0 -1 WITHSCORES"),
+            "*6 $1 b $1 2 $1 c $1 3 $1 a $1 9");
+}
+
+TEST_F(QueueTest, AServerEndsAConnectionBeforeItsHoldEnds) {
+  Other("RPUSH q 1");
+  client_->acknowledges = false;
+  Run(*client_, "BLPOP q 0");
+  ASSERT_TRUE(backend_.RunUntil([&] { return !client_->replies.empty(); }));
+  EXPECT_THAT(client_->Take(), ElementsAre(HasSubstr("does not receive")));
+  EXPECT_LT(backend_.time, absl::Milliseconds(kHeldMs));
+}
+
+TEST_F(QueueTest, APopTakesItsFirstKeyAlthoughAnotherClientWaitsForIt) {
+  const auto waiter = first_.Connect();
+  waiter->Send({"BLPOP high 0"});
+  backend_.RunUntilIdle();
+  client_->Send({"RPUSH low x", "RPUSH high a b c", "BLPOP high low 0"});
+  backend_.RunUntilIdle();
+  EXPECT_THAT(client_->Take(), ElementsAre(":1", ":3", HasSubstr("high")));
+}
+
+TEST_F(QueueTest, ARangeByMemberFollowsRisingScores) {
+  Other("ZADD z 1 a 2 b 3 c 4 d");
+  EXPECT_EQ(Other("ZRANGEBYLEX z [b [c"), "*2 $1 b $1 c");
+  EXPECT_EQ(Other("ZREMRANGEBYLEX z [c +"), ":2");
+}
+
+TEST_F(QueueTest, AnEntryWakesAConsumerAndStaysPending) {
+  Other("XGROUP CREATE s g $ MKSTREAM");
+  backend_.requests.clear();
+  client_->Send({"XREADGROUP GROUP g c BLOCK 0 STREAMS s >"});
+  backend_.RunUntilIdle();
+  EXPECT_TRUE(
+      absl::c_none_of(backend_.requests, std::mem_fn(&kv::Request::IsWrite)));
+  Other("XADD s 1-1 f v");
+  backend_.RunUntilIdle();
+  EXPECT_THAT(client_->Take(), ElementsAre(HasSubstr("1-1")));
+  Other("XTRIM s MAXLEN 0");
+  EXPECT_EQ(Other("XPENDING s g"), "*4 :1 $3 1-1 $3 1-1 *1 *2 $1 c $1 1");
 }
 
 }  // namespace

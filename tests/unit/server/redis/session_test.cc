@@ -531,7 +531,7 @@ TEST_F(SessionTest, LargeRepliesOfUnknownLengthArriveWhole) {
 
 TEST_F(SessionTest, PubSubStopsMatchingChannelsInTime) {
   for (int n = 0; n < 10; ++n) {
-    server_.services.broker->subscriptions().Add(nullptr, false,
+    server_.services.broker->subscriptions().Add(nullptr, kChannel,
                                                  absl::StrCat(n));
   }
   backend_.time_per_reading = absl::Milliseconds(100);
