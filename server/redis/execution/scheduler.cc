@@ -4,7 +4,9 @@
 #include <iterator>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
 #include "raft/probe.h"
+#include "server/redis/commands/command.h"
 
 namespace kv739::redis {
 namespace {
@@ -37,7 +39,10 @@ bool Scheduler::Admit(Batch* batch, const Lane& lane,
 }
 
 void Scheduler::GatherReads(Batch* batch, const std::string& key) {
-  if (!TakeTurn(batch, &batch->turn, {Lane::Kind::kReads}, {key})) return;
+  const auto& calls = batch->jobs.front().calls;
+  const std::string name =
+      absl::StrCat(calls.empty() ? "" : calls.front().command->name, " ", key);
+  if (!TakeTurn(batch, &batch->turn, {Lane::Kind::kReads}, {name})) return;
   batch->turn->waiting.push_back(std::move(batch->jobs));
   backend_->AtEndOfTurn([this, turn = batch->turn] { End(turn.get()); });
 }

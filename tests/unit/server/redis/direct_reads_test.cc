@@ -111,15 +111,24 @@ TEST_F(DirectReadsTest, PagesOfAnOutdatedReplicaAreNotUsed) {
 TEST_F(DirectReadsTest, ReadsOfOneKeyInOneTurnShareARequest) {
   backend_.requests.clear();
   std::vector<std::unique_ptr<TestConnection>> readers;
-  for (const char* line : {"ZSCORE z m1", "HGET z f", "ZRANK z m800"}) {
+  for (const char* line : {"ZCOUNT z 0 1", "ZCOUNT z 0 x", "ZCOUNT z 0 799"}) {
     readers.emplace_back(server_.Connect())->Send({line});
   }
   backend_.RunUntilIdle();
-  EXPECT_THAT(readers[0]->Take(), ElementsAre("$1 1"));
-  EXPECT_THAT(readers[1]->Take(), ElementsAre(StartsWith("-WRONGTYPE")));
+  EXPECT_THAT(readers[0]->Take(), ElementsAre(":2"));
+  EXPECT_THAT(readers[1]->Take(), ElementsAre(StartsWith("-ERR min or max")));
   EXPECT_THAT(readers[2]->Take(), ElementsAre(":800"));
   ASSERT_EQ(backend_.requests.size(), 1u);
   EXPECT_TRUE(backend_.requests[0].IsRead());
+}
+
+TEST_F(DirectReadsTest, ASmallReadDoesNotQueueBehindLargeOnes) {
+  backend_.requests.clear();
+  const auto large = server_.Connect();
+  large->Send({"ZRANGE z 0 -1"});
+  client_->Send({"ZCARD z"});
+  backend_.RunUntilIdle();
+  EXPECT_EQ(backend_.requests.size(), 2u);
 }
 
 TEST_F(DirectReadsTest, ALargeReadThatWaitsForMemoryHoldsUpNoOther) {
@@ -131,10 +140,10 @@ TEST_F(DirectReadsTest, ALargeReadThatWaitsForMemoryHoldsUpNoOther) {
   const auto large = small.Connect();
   const auto other = small.Connect();
   large->Send({"ZRANGE z 0 -1 WITHSCORES"});
-  other->Send({"ZCARD z"});
+  other->Send({"ZRANGE z 0 0"});
   backend_.RunUntilIdle();
   EXPECT_THAT(large->Take(), ElementsAre());
-  EXPECT_THAT(other->Take(), ElementsAre(":900"));
+  EXPECT_THAT(other->Take(), ElementsAre("*1 $2 m0"));
   small.services.budget->Release(&taken);
   backend_.RunUntilIdle();
   EXPECT_THAT(large->Take(), ElementsAre(StartsWith("*1800 ")));
