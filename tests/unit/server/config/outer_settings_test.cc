@@ -299,6 +299,7 @@ TEST(Settings, PrintedSettingsParseToThemselves) {
   changed.metrics_host = "::";
   changed.http_host = "::";
   changed.redis_host = "::";
+  changed.redis_sentinel_host = "db.example.com";
   changed.http_name = "db.example.com,db";
   changed.tls_mode = "allow";
   changed.tls_ca = changed.tls_certificate = "/etc/a file.crt";
