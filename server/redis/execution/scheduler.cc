@@ -39,9 +39,12 @@ bool Scheduler::Admit(Batch* batch, const Lane& lane,
 }
 
 void Scheduler::GatherReads(Batch* batch, const std::string& key) {
-  const auto& calls = batch->jobs.front().calls;
-  const std::string name =
-      absl::StrCat(calls.empty() ? "" : calls.front().command->name, " ", key);
+  absl::string_view first;
+  AnyCall(batch->jobs, [&first](const Call& call) {
+    if (call.command != nullptr) first = call.command->name;
+    return !first.empty();
+  });
+  const std::string name = absl::StrCat(first, " ", key);
   if (!TakeTurn(batch, &batch->turn, {Lane::Kind::kReads}, {name})) return;
   batch->turn->waiting.push_back(std::move(batch->jobs));
   backend_->AtEndOfTurn([this, turn = batch->turn] { End(turn.get()); });

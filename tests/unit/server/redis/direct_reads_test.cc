@@ -131,6 +131,11 @@ TEST_F(DirectReadsTest, ASmallReadDoesNotQueueBehindLargeOnes) {
   EXPECT_EQ(backend_.requests.size(), 2u);
 }
 
+TEST_F(DirectReadsTest, AReadMayFollowACommandThatIsAlreadyAnswered) {
+  EXPECT_EQ(Pipeline({"MULTI", "UNWATCH", "ZCARD z", "EXEC"}).back(),
+            "*2 +OK :900");
+}
+
 TEST_F(DirectReadsTest, ALargeReadThatWaitsForMemoryHoldsUpNoOther) {
   EngineOptions options = Options();
   options.read_memory = 64 << 10;
