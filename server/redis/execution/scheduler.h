@@ -66,8 +66,8 @@ class Scheduler {
   bool Admit(Batch* batch, const Lane& lane,
              const std::vector<std::string>& keys);
   // Starts the jobs at the end of the listener's turn, together with all others
-  // that only read this key with the same command. A cheap command thus never
-  // waits behind many expensive ones.
+  // that only read this key and begin with the same command, so that an HGET
+  // does not wait behind the HGETALLs of other connections.
   void GatherReads(Batch* batch, const std::string& key);
   // Starts the jobs of one owner, which wait for no others.
   void StartAlone(BatchPtr batch);

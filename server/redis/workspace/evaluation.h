@@ -14,8 +14,8 @@
 
 namespace kv739::redis {
 
-// A batch takes no further job beyond these. They are well below the limits of
-// a transaction, so that the last job seldom exceeds those.
+// A batch is full when it reaches one of these limits. They are well below the
+// limits of a transaction, so that the last job seldom exceeds those.
 inline constexpr size_t kBatchKeys = kv::kMaxTransactionSteps / 4;
 inline constexpr size_t kBatchWrittenBytes = kv::kMaxTransactionBytes / 4;
 
