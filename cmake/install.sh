@@ -29,7 +29,8 @@ declare -Ar PACKAGES=(
   # For the long tests of Redis clients; and the npm packages that are installed below.
   [redis_clients]='python3-django-redis python3-limits ruby-redis ruby-activesupport php-cli php-redis
     nodejs ruby-sidekiq python3-celery python3-rq php-illuminate-queue php-illuminate-redis
-    php-illuminate-events php-symfony-lock php-symfony-cache'
+    php-illuminate-events php-symfony-lock php-symfony-cache php-symfony-messenger
+    php-symfony-redis-messenger golang-go golang-gopkg-redis.v5-dev'
   # For the long tests of the Helm chart; and the programs of conda-forge below.
   [kubernetes]='iproute2 python3-yaml'
   # For the long test of the container image; and docker-compose, from conda-forge.

@@ -25,13 +25,16 @@ bool RewritesValue(Action action) {
   return action == Action::kAppend || RowOf(action).keeps_version;
 }
 
-// Without the entry. A value that is written again is also in its event.
+// Without the entry. A value that is written again is also in its event. A key
+// that is only compared may expire, but not while it has an intent.
 uint64_t MostBytesOfSteps(const Transaction& part, const ValueSizes& stored,
-                          uint64_t most_rewritten, uint64_t most_returned) {
+                          uint64_t most_rewritten, uint64_t most_returned,
+                          bool finishes = false) {
   uint64_t bytes = part.receipts.size() * kSessionRecordBytes;
   uint64_t rewritten = 0;
   uint64_t returned = 0;
   ForEachKeyOf(part, [&](const std::string& key, Role, const Step* step) {
+    if (step == nullptr && finishes) return;
     bytes += OverheadOf(key);
     if (step == nullptr) return;
     if (!step->IsWrite() && returned < most_returned) {
@@ -108,7 +111,8 @@ uint64_t MostBytes(const Command& command, const ValueSizes& stored,
 }
 
 uint64_t MostBytesToFinish(const Transaction& part, uint64_t value_bytes) {
-  uint64_t bytes = MostBytesOfSteps(part, nullptr, value_bytes, 0);
+  uint64_t bytes =
+      MostBytesOfSteps(part, nullptr, value_bytes, 0, /*finishes=*/true);
   for (const std::vector<Step>& steps : part.branches) {
     for (const Step& step : steps) bytes += 2 * step.value.size();
   }

@@ -85,6 +85,7 @@ class StateMachineImpl : public StateMachine {
     if (status.ok()) status = keys_.Restore(*view, meta->applied.index);
     if (!status.ok()) return status;
     transactions_ = std::move(transactions);
+    has_pieces_ = transactions_->piece_bytes() > 0;
     meta_ = *meta;
     keys_.ForgetTouches();
     if (KV739_PLANTED(C3_version_not_restored)) meta_.last_version = 0;
@@ -125,6 +126,7 @@ class StateMachineImpl : public StateMachine {
       written_bytes_ += batch_->bytes();
       keys_.Commit();
       transactions_->Commit();
+      if (has_pieces_ && transactions_->piece_bytes() == 0) has_pieces_ = false;
       if (new_configuration_)
         configuration_ = std::move(changed_configuration_);
       if (changed_directory_ != nullptr) directory_ = changed_directory_;
@@ -248,6 +250,7 @@ class StateMachineImpl : public StateMachine {
     if (changed_slots_ != nullptr) {
       batch_->Put(SlotTableKey(group_), EncodeSlotTable(*changed_slots_));
     }
+    if (transactions_->piece_bytes() > 0) has_pieces_ = true;
     return engine_->Apply(batch_.get());
   }
 

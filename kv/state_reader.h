@@ -66,6 +66,9 @@ class StateReader {
   // Counts StateMachine::ExpectReload() and Reload(). A read during which it
   // has changed may have seen an older state, or none.
   uint64_t reloads() const { return reloads_; }
+  // A large transaction is open, so the pages of a collection may be newer than
+  // its root.
+  bool has_pieces() const { return has_pieces_; }
 
  protected:
   // Fewer keys are read sooner than prefetched.
@@ -80,6 +83,7 @@ class StateReader {
   // The thread that applies changes these.
   ServedSlots served_;
   std::atomic<uint64_t> reloads_{0};
+  std::atomic<bool> has_pieces_{false};
 
  private:
   template <typename Visit>

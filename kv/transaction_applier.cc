@@ -190,7 +190,7 @@ absl::Status TransactionApplier::Apply(const Finish& finish) {
     found = absl::c_find_if(
         all, [&](const auto& one) { return one.second->id == finish.id; });
   }
-  if (found == all.end() || found->second->id != finish.id) {
+  if (found == all.end() || found->second->id.whole() != finish.id.whole()) {
     return absl::OkStatus();
   }
   const Prepared& prepared = *found->second;

@@ -55,7 +55,7 @@ Slot TagSlotOf(absl::string_view key);
 //  12  Redis batches run at the leader, and their commits carry receipts
 //  13  reports have a server's credit of disk space; a part of a transaction
 //      says whether it adds data; blind deletes; consumer groups, held members
-//      of sorted sets, and sharded channels
+//      of sorted sets, sharded channels, and transactions in pieces
 inline constexpr uint32_t kFeatureLevel = 13;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;

@@ -59,11 +59,20 @@ inline constexpr size_t kMaxCollectedPages = 256;  // of one entry
 
 // ---- transactions across groups ----
 
-// One attempt of a transaction.
+// One attempt of a transaction. The pieces of a large one have its id, with a
+// number of their own in the upper bits of the counter.
 struct TransactionId {
+  static constexpr int kCounterBits = 40;
+
   raft::GroupId home;
   raft::Term term;
   uint64_t counter = 0;
+
+  uint64_t piece() const { return counter >> kCounterBits; }
+  TransactionId WithPiece(uint64_t number) const {
+    return {home, term, counter ^ (piece() ^ number) << kCounterBits};
+  }
+  TransactionId whole() const { return WithPiece(0); }
   // NOLINTNEXTLINE(modernize-use-nullptr): a false finding of clang-tidy 14
   auto operator<=>(const TransactionId&) const = default;
 };

@@ -26,7 +26,11 @@ struct Extension {
     kEnd,    // the reservation ends with this transaction
     kRenew,  // these two do not run the transaction
     kRelease,
-    kLast = kRelease,
+    // A large transaction is prepared in pieces, which must all succeed. The
+    // request's key chooses their home (docs/internals/data_model.md).
+    kPiece,
+    kCommitPieces,  // of its own transaction, only the receipts count
+    kLast = kCommitPieces,
   };
 
   KeyKinds kinds = KeyKinds::kLong;  // of a scan, a range or a watch
@@ -35,7 +39,9 @@ struct Extension {
   Reserve reserve = Reserve::kNo;
   uint64_t holder = 0;
   uint64_t since_unix_ms = 0;  // the holder's first attempt
+  uint64_t pieces = 0;  // before this request; frames add it only to those
 
+  bool IsOfPieces() const { return reserve >= Reserve::kPiece; }
   static auto Fields(auto& self) {
     return std::tie(self.kinds, self.only_removes, self.reserve, self.holder,
                     self.since_unix_ms);

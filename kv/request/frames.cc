@@ -88,7 +88,10 @@ bool ReadPayload(Reader* in, Request* request) {
 
 bool ReadExtension(Reader* in, Request* request) {
   Extension extension;
-  if (!ReadFields(in, &extension)) return false;
+  if (!ReadFields(in, &extension) ||
+      (extension.IsOfPieces() && !in->Varint(&extension.pieces))) {
+    return false;
+  }
   request->extension = Extend(extension);
   return true;
 }
@@ -290,6 +293,9 @@ void AppendRequest(FrameType type, const Request& request,
   if (general && request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
   if (extended) AppendFields(*request.extension, out);
+  if (extended && request.IsOfPieces()) {
+    AppendVarint(out, request.extension->pieces);
+  }
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
   AppendBytes(out, attempt.requester);

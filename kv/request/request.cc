@@ -159,6 +159,7 @@ void Request::SetPayload(absl::string_view bytes) {
 
 uint32_t Request::level() const {
   if (at_least) return kNamespaceLevel;
+  if (IsOfPieces()) return kQueueLevel;
   // An older server has nothing that an extended read could miss.
   if (extension != nullptr && IsWrite()) {
     return IsRedisBatch() || HasReceipts(*this) ? kRedisBatchLevel
@@ -324,6 +325,7 @@ absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
 
 absl::Status Validate(const Request& request, RequestLimits limits) {
   limits.extended = request.extension != nullptr;
+  limits.of_pieces = request.IsOfPieces();
   if (request.stale && !request.IsRead()) {
     return InvalidRequest("only reads can be stale, not ", request.row().name);
   }
@@ -343,10 +345,13 @@ absl::Status Validate(const Request& request, RequestLimits limits) {
   }
   if (!request.TakesBody()) return status;
   if (const auto* transaction = request.As<Transaction>()) {
-    return transaction->size() > 0 && transaction->first_key() == request.key &&
-                   transaction->Writes() == request.IsWrite()
-               ? ValidateTransaction(*transaction, limits)
-               : InvalidRequest("malformed transaction");
+    const bool agrees =
+        transaction->size() > 0 &&
+        (limits.of_pieces ? request.IsWrite()
+                          : transaction->first_key() == request.key &&
+                                transaction->Writes() == request.IsWrite());
+    return agrees ? ValidateTransaction(*transaction, limits)
+                  : InvalidRequest("malformed transaction");
   }
   const bool is_backup = request.action == Action::kBackup;
   const bool is_queue =

@@ -125,6 +125,9 @@ struct Request : Step {
   Extension::Reserve reserve() const {
     return extension != nullptr ? extension->reserve : Extension::Reserve::kNo;
   }
+  bool IsOfPieces() const {
+    return extension != nullptr && extension->IsOfPieces();
+  }
   bool only_removes() const {
     return extension != nullptr && extension->only_removes;
   }
@@ -211,6 +214,7 @@ enum class Subcode : uint8_t {
   kResultDropped,       // with kOverloaded: no memory was free for a read
   kNotStarted,          // the server is waiting for the cluster's first start
   kConnectionRejected,  // with kDenied: TLS or the credentials were rejected
+  kHolderIsBusy,  // with kOverloaded: a long script or its commit has the key
 };
 
 // Of a get, the item that was read. Of a write, the version that it got, and
@@ -267,7 +271,8 @@ struct RequestLimits {
   bool portable_keys = false;  // only letters, digits and - _ . /
   // The CompareAndDelete call of gRPC was released with this.
   bool allows_delete_if_absent = false;
-  bool extended = false;  // see Extension
+  bool extended = false;   // see Extension
+  bool of_pieces = false;  // it counts as a write, whatever its steps are
 
   // A lowered limit holds for long keys too.
   uint32_t longest_key() const {

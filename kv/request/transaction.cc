@@ -125,23 +125,26 @@ absl::Status ValidateTotals(const Transaction& transaction, bool extended) {
   return absl::OkStatus();
 }
 
-absl::Status ValidateReceipts(const Transaction& transaction, bool extended) {
+absl::Status ValidateReceipts(const Transaction& transaction,
+                              const RequestLimits& limits) {
   if (transaction.receipts.empty()) return absl::OkStatus();
   size_t bytes = 0;
   for (const Receipt& receipt : transaction.receipts) {
     bytes += kReceiptOverhead + receipt.answer.size();
   }
-  return extended && transaction.Writes() && bytes <= kMaxReceiptBytes
+  return limits.extended && (limits.of_pieces || transaction.Writes()) &&
+                 bytes <= kMaxReceiptBytes
              ? absl::OkStatus()
              : absl::InvalidArgumentError("malformed receipts");
 }
 
 // Sizes a list by the count in front of it.
 template <typename T>
-bool ReadListSize(Reader* in, std::vector<T>* list) {
+bool ReadListSize(Reader* in, std::vector<T>* list,
+                  size_t most = kMaxExtendedSteps) {
   uint64_t count = 0;
   constexpr size_t kSmallestItem = 2;
-  if (!in->Varint(&count) || count > kMaxExtendedSteps ||
+  if (!in->Varint(&count) || count > most ||
       count > in->rest().size() / kSmallestItem) {
     return false;
   }
@@ -245,7 +248,7 @@ bool Transaction::SetsExpiry() const {
 absl::Status ValidateTransaction(const Transaction& transaction,
                                  const RequestLimits& limits) {
   absl::Status status = ValidateTotals(transaction, limits.extended);
-  status.Update(ValidateReceipts(transaction, limits.extended));
+  status.Update(ValidateReceipts(transaction, limits));
   if (!status.ok()) return status;
   for (size_t n = 0; n < transaction.comparisons.size(); ++n) {
     status = ValidateComparison(transaction.comparisons[n], limits);
@@ -268,13 +271,14 @@ absl::StatusOr<Request> RequestExtendedAsNeeded(
 absl::StatusOr<Request> TransactionRequest(
     const Transaction& transaction,
     std::shared_ptr<const Extension> extension) {
-  const absl::Status status =
-      ValidateTransaction(transaction, {.extended = extension != nullptr});
+  const bool of_pieces = extension != nullptr && extension->IsOfPieces();
+  const absl::Status status = ValidateTransaction(
+      transaction, {.extended = extension != nullptr, .of_pieces = of_pieces});
   if (!status.ok()) return status;
   Request request;
   request.extension = std::move(extension);
-  request.action =
-      transaction.Writes() ? Action::kTransaction : Action::kReadTransaction;
+  request.action = of_pieces || transaction.Writes() ? Action::kTransaction
+                                                     : Action::kReadTransaction;
   request.key = transaction.first_key();
   request.SetBody(transaction);
   return request;
@@ -308,13 +312,13 @@ void AppendTransaction(const Transaction& transaction, std::string* out) {
   }
 }
 
-bool ReadTransaction(Reader* in, Transaction* out) {
-  if (!ReadListSize(in, &out->comparisons)) return false;
+bool ReadTransaction(Reader* in, Transaction* out, size_t max_steps) {
+  if (!ReadListSize(in, &out->comparisons, max_steps)) return false;
   for (Comparison& comparison : out->comparisons) {
     if (!ReadComparison(in, &comparison)) return false;
   }
   for (std::vector<Step>& steps : out->branches) {
-    if (!ReadListSize(in, &steps)) return false;
+    if (!ReadListSize(in, &steps, max_steps)) return false;
     for (Step& step : steps) {
       if (!ReadTransactionStep(in, &step)) return false;
     }

@@ -118,7 +118,8 @@ bool HasReceipts(const Request& request);
 // Receipts, if there are any, follow at the end of a request's body or a
 // Decide.
 void AppendTransaction(const Transaction& transaction, std::string* out);
-bool ReadTransaction(Reader* in, Transaction* out);
+bool ReadTransaction(Reader* in, Transaction* out,
+                     size_t max_steps = kMaxExtendedSteps);
 void AppendReceipts(const Transaction& transaction, std::string* out);
 bool ReadReceipts(Reader* in, Transaction* out);  // to the end of the input
 std::optional<Transaction> DecodeTransaction(absl::string_view bytes);

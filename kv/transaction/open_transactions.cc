@@ -134,7 +134,8 @@ void OpenTransactions::Rollback() {
 
 void OpenTransactions::Insert(std::shared_ptr<const Prepared> prepared) {
   intents_.Add(prepared.get());
-  prepared_bytes_ += prepared->bytes;
+  (prepared->id.piece() == 0 ? prepared_bytes_ : piece_bytes_) +=
+      prepared->bytes;
   finish_bytes_ += prepared->finish_bytes;
   const raft::Index index = prepared->index;
   prepared_.emplace(index, std::move(prepared));
@@ -150,7 +151,7 @@ std::shared_ptr<const Prepared> OpenTransactions::ErasePrepared(
   std::shared_ptr<const Prepared> part =
       std::move(prepared_.extract(index).mapped());
   intents_.Remove(part.get());
-  prepared_bytes_ -= part->bytes;
+  (part->id.piece() == 0 ? prepared_bytes_ : piece_bytes_) -= part->bytes;
   finish_bytes_ -= part->finish_bytes;
   return part;
 }

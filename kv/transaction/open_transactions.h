@@ -41,7 +41,9 @@ class OpenTransactions {
 
   const Intents& intents() const { return intents_; }
   const PreparedByIndex& prepared() const { return prepared_; }
+  // The pieces of large transactions count apart from the other parts.
   uint64_t prepared_bytes() const { return prepared_bytes_; }
+  uint64_t piece_bytes() const { return piece_bytes_; }
   uint64_t finish_bytes() const { return finish_bytes_; }
   // By the index of their Decide entries.
   const std::map<raft::Index, Decision>& decisions() const {
@@ -76,6 +78,7 @@ class OpenTransactions {
   const raft::GroupId group_;
   PreparedByIndex prepared_;
   uint64_t prepared_bytes_ = 0;
+  uint64_t piece_bytes_ = 0;
   uint64_t finish_bytes_ = 0;
   Intents intents_;
   std::map<raft::Index, Decision> decisions_;

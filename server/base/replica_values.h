@@ -13,7 +13,8 @@
 namespace kv739::server {
 
 // The values up to the first key that could not be read. None if the server has
-// no replica, or if a snapshot has replaced its state meanwhile.
+// no replica, if a snapshot has replaced its state meanwhile, or if a large
+// transaction was open before any of the keys was read.
 using ReplicaValues = std::optional<std::vector<kv::Value>>;
 
 // Reads keys of one slot in their order, on any thread. It checks no

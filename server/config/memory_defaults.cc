@@ -75,8 +75,6 @@ std::vector<MemoryRow> MemoryTable(Settings* s) {
       {"storage.write_buffer_bytes", &s->write_buffer_bytes, 4 * kMiB, 7, 0},
       {"storage.block_cache_bytes", &s->block_cache_bytes, 16 * kMiB, 1, 0},
       {"watch.cache_bytes", &s->watch_cache_bytes, UINT64_MAX, 0, 1},
-      {"redis.script_memory_bytes", &s->redis_script_memory_bytes, 8 * kMiB, 0,
-       4},
       {nullptr, &m.transactions, 8 * kMiB, 0, 2},
       // These two have room for the largest message.
       {nullptr, &m.unfinished_requests, 32 * kMiB, 0, 1},
@@ -92,7 +90,9 @@ std::vector<MemoryRow> MemoryTable(Settings* s) {
       {nullptr, &m.redis_connection, 8 * kMiB, 0, 0},
       {nullptr, &m.redis_requests, 16 * kMiB, 0, 1},
       {nullptr, &m.redis_replies, 16 * kMiB, 0, 1},
-      // These two are shares of the memory.
+      // These are shares of the memory.
+      {nullptr, &s->redis_script_memory_bytes, UINT64_MAX, 0, 4},
+      {nullptr, &s->redis_transaction_bytes, UINT64_MAX, 0, 4},
       {nullptr, &m.redis_reads, UINT64_MAX, 0, 2},
       {nullptr, &m.redis_large_command, UINT64_MAX, 0, 1},
   };
@@ -134,19 +134,27 @@ MemoryBudget MemoryOfServer(const Configuration& configuration) {
 
 void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
   Settings& s = configuration->settings;
-  const auto fit = [&](const char* name, uint64_t* bytes, uint64_t least) {
-    const uint64_t scaled = memory.Scale(*bytes, least);
+  const auto set = [&](const char* name, uint64_t* bytes, uint64_t scaled) {
     if (name == nullptr) *bytes = scaled;
     if (scaled == *bytes || configuration->places.contains(name)) return;
     *bytes = scaled;
     configuration->places[name] =
         absl::StrCat("the memory limit of ", memory.bytes >> 20, " MiB");
   };
+  const auto fit = [&](const char* name, uint64_t* bytes, uint64_t least) {
+    set(name, bytes, memory.Scale(*bytes, least));
+  };
   for (const MemoryRow& row : MemoryTable(&s)) {
     const bool holds_window = row.bytes == &s.max_peer_queue_bytes;
     fit(row.setting, row.bytes,
         std::max(row.least, holds_window ? s.max_inflight_bytes : 0));
   }
+  // A power of two, because a leader runs batches only for equal settings.
+  const uint64_t share = std::clamp<uint64_t>(std::bit_floor(memory.bytes / 16),
+                                              16 << 20, 256 << 20);
+  set("redis.transaction_bytes", &s.redis_transaction_bytes, share);
+  set("redis.script_memory_bytes", &s.redis_script_memory_bytes,
+      std::max(share, memory.Scale(64 << 20, 0)));
   s.memory.redis_reads = std::max<uint64_t>(memory.bytes / 16, 16 << 20);
   s.memory.redis_large_command =
       std::clamp<uint64_t>(memory.bytes / 8, 32 << 20, 64 << 20);

@@ -127,8 +127,9 @@ struct Settings {
   bool redis_scripts = true;
   uint32_t redis_timeout_ms = 1800;
   uint32_t redis_max_connections = 10'000;
-  uint32_t redis_script_timeout_ms = 1000;
-  uint64_t redis_script_memory_bytes = 64 << 20;
+  uint32_t redis_script_timeout_ms = 10'000;
+  uint64_t redis_script_memory_bytes = 256 << 20;
+  uint64_t redis_transaction_bytes = 256 << 20;
   // log:
   std::string log_level = "info";      // trace debug info warn error
   std::string log_format = "text";     // text | json

@@ -290,9 +290,11 @@ std::vector<Setting> MakeTable() {
     {"redis", "scripts", BoolSetting{&S::redis_scripts},
      "Run Lua scripts. Turn it off if callers must not share an interpreter."},
     {"redis", "script_timeout_ms", Number(&S::redis_script_timeout_ms, Unit::kMilliseconds, 10, 60'000),
-     "A Lua script that runs for longer than this gets an error."},
+     "A Lua script that uses more CPU time than this gets an error."},
     {"redis", "script_memory_bytes", Number(&S::redis_script_memory_bytes, Unit::kBytes, kMiB, 4 * kGiB),
      "A Lua script that needs more memory than this gets an error."},
+    {"redis", "transaction_bytes", Number(&S::redis_transaction_bytes, Unit::kBytes, 16 * kMiB, 2 * kGiB),
+     "How much one command, EXEC or script may write. The largest one needs up to 8 times as much memory."},
 
     {"log", "level", ChoiceSetting{&S::log_level, kLogLevels},
      "Minimum severity of the messages to log."},

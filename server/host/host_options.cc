@@ -58,6 +58,7 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.max_value_bytes = settings.max_value_bytes;
   options.portable_keys = settings.portable_keys;
   options.transaction_bytes = settings.memory.transactions;
+  options.piece_bytes = settings.redis_transaction_bytes;
   auto ticks = [&](uint64_t seconds) {
     return seconds * 1000 / settings.tick_ms;
   };

@@ -245,6 +245,9 @@ ReplicaValues Loop::ReadReplica(raft::GroupId group,
     if (value.ok() && value->served) values.push_back(*std::move(value));
   };
   for (size_t n = 0; n < keys.size() && values.size() == n; ++n) {
+    if (machine->has_pieces() && !KV739_PLANTED(X8_read_between_pieces)) {
+      return std::nullopt;
+    }
     may_wait ? take(machine->Get(keys[n]))
              : machine->GetCached({&keys[n], 1}, take, [](kv::Deferral) {});
   }

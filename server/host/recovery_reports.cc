@@ -13,7 +13,7 @@ namespace kv739::server {
 namespace {
 
 kv::GroupHoldings::Attempt AttemptOf(const kv::TransactionId& id) {
-  return {id.home, id.term, id.counter};
+  return {id.home, id.term, id.whole().counter};
 }
 
 raft::LogPosition HighestMentioned(const kv::OpenTransactions& open) {

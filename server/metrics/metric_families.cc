@@ -696,6 +696,12 @@ void Builder::Redis(const RedisCounts& counts) {
   for (const auto& [name, count] : counts.unknown()) {
     family.Add({{"command", name}}, static_cast<double>(count));
   }
+  Family limits(&out_, MetricType::Counter, "kv739_redis_limit_errors_total",
+                "Redis scripts and transactions that have ended at a limit.");
+  for (size_t n = 0; n < RedisCounts::kLimits.size(); ++n) {
+    limits.Add({{"limit", RedisCounts::kLimits[n]}},
+               static_cast<double>(counts.limit_errors[n].load()));
+  }
 }
 
 void Builder::Impairments(const HostStats& host) {

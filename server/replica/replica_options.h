@@ -88,6 +88,7 @@ struct HostOptions {
   // Of the transactions that a group coordinates, and of those that it
   // prepares.
   uint64_t transaction_bytes = 64 << 20;
+  uint64_t piece_bytes = 256 << 20;  // of the large transactions of a group
   // Of one entry that fills or sweeps the key index; at least 1.
   size_t index_step_keys = kv::kKeysOfIndexEntry;
   kv::Millis expiry_sweep_ms = 600'000;  // the shortest pause between sweeps

@@ -143,7 +143,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   }
   void Answer() {
     KV739_KV_CHECK(!std::exchange(answered_, true), "a call is answered twice");
-    if (result.code == kv::Code::kTimeout && EndsAtFullDisk()) {
+    if (result.code == kv::Code::kTimeout && EndsEarly()) {
       result = kv::Failure(kv::Code::kOverloaded, LastProblem(), LastSubcode());
     }
     result.label = kv::Label::Of(request);
@@ -164,11 +164,13 @@ class EmbeddedClientImpl::Call : public client::Operation {
     return quick_ || (of_watch && result.data_bytes() >= kv::kLargeValueBytes);
   }
   bool IsAbandoned() const override {
-    return !caller_->IsAwaited() || EndsAtFullDisk();
+    return !caller_->IsAwaited() || EndsEarly();
   }
-  // A retry would hold up the reads and deletes of the same Redis connection.
-  bool EndsAtFullDisk() const {
-    return of_redis && LastSubcode() == kv::Subcode::kDiskFull;
+  // On a full disk, a retry would hold up the reads and deletes of the same
+  // Redis connection. For a busy holder, the executor waits itself.
+  bool EndsEarly() const {
+    return of_redis && (LastSubcode() == kv::Subcode::kDiskFull ||
+                        LastSubcode() == kv::Subcode::kHolderIsBusy);
   }
 
   const bool of_watch;

@@ -3,6 +3,7 @@
 #define KV739_SERVER_REQUEST_REDIS_COUNTS_H_
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -37,6 +38,10 @@ class RedisCounts {
   std::atomic<uint64_t> connections{0};  // open
   std::atomic<uint64_t> refused_connections{0};
   std::atomic<uint64_t> commands{0};
+  // Jobs that have ended at a limit, in the order of redis::Limit.
+  static constexpr std::array<const char*, 3> kLimits = {"time", "memory",
+                                                         "size"};
+  std::array<std::atomic<uint64_t>, kLimits.size()> limit_errors = {};
 
  private:
   static bool IsName(absl::string_view name) {

@@ -35,7 +35,7 @@ class LargestCommands(ThreeGroups):
             self.assertEqual(client.pipeline(("MULTI",), ("SET", other, 1), ("DEL", "large"),
                                              ("RPUSH", "large", *[large] * 16), ("EXEC",))[-1],
                              [resp.OK, 1, 16])
-        self.assertEqual(client.call("RPUSH", "large", *[large] * 17).code, "ERR")
+        self.assertEqual(client.call("RPUSH", "large", *[large] * 17), 33)
         self.assertEqual(client.call("DEL", "large", *(b"%04096d" % n for n in range(5000))), 1)
         script = "for n = 1, 6005 do redis.call('incr', 'n' .. n) end return 1"
 

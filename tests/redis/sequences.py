@@ -563,8 +563,12 @@ class Generator:
     def forwarded(self) -> Words:
         declared = self.arguments.fill(["key?", "key?"])
         commands = [words for words in self.commands if not {"timeout", "blocking"} & set(words)]
-        return [self.random.choice(["EVAL", "EVAL", "EVAL", "EVAL_RO"]),
-                self.random.choice(FORWARDERS), len(declared), *declared, *self.draw(commands)]
+        name = self.random.choice(["EVAL", "EVAL", "EVAL", "EVAL_RO"])
+        script, words = self.random.choice(FORWARDERS), self.draw(commands)
+        # PFCOUNT stores its result in Redis, which therefore rejects it in EVAL_RO.
+        if resp.to_bytes(words[0]).upper() == b"PFCOUNT":
+            name = "EVAL"
+        return [name, script, len(declared), *declared, *words]
 
     def script(self) -> Words:
         key_count = self.random.choice([2] * 20 + [-1, 4, "x"])

@@ -355,8 +355,7 @@ void Model::Execute(const LogFollower& log, const Committed& next,
   if (request.IsTransaction()) {
     ++(command.op == kv::Op::kDecide ? world_->result().decisions
                                      : world_->result().local_transactions);
-    call->answer =
-        ExecuteTransaction(*request.As<kv::Transaction>(), applied, command.op);
+    call->answer = ExecuteTransaction(*call, applied, command.op);
     return;
   }
   const kv::Millis expiry = ValueOf(request.key).expiry;
@@ -378,9 +377,10 @@ ModelOutcome Model::EvaluateAt(const kv::Transaction& transaction,
                   });
 }
 
-kv::Result Model::ExecuteTransaction(const kv::Transaction& transaction,
+kv::Result Model::ExecuteTransaction(const Call& call,
                                      const kv::ApplyResult& applied,
                                      kv::Op op) {
+  const kv::Transaction& transaction = *call.request.As<kv::Transaction>();
   ModelOutcome outcome = EvaluateAt(transaction, step_);
   for (size_t n = 0; op == kv::Op::kRestoreKeys && n < outcome.results.size();
        ++n) {
@@ -389,10 +389,16 @@ kv::Result Model::ExecuteTransaction(const kv::Transaction& transaction,
     }
   }
   kv::Result answer = kv::ResultOfTransaction(applied.old_value);
-  // A session may have rejected its receipt.
-  if (!transaction.receipts.empty() && answer.ok() && !answer.swapped) {
+  // A session may have rejected its receipt, and pieces may be lost.
+  const bool of_pieces = call.request.IsOfPieces();
+  if ((of_pieces || !transaction.receipts.empty()) && answer.ok() &&
+      !answer.swapped) {
     return answer;
   }
+  const kv::Result sent = answer;
+  if (of_pieces)
+    answer =
+        kv::ResultOfTransaction(kv::kThen, {.results = call.piece_results});
   if (!Agrees(transaction, outcome, answer)) {
     Fail(
         absl::StrCat("P17 not serializable: ", DescribeTransaction(transaction),
@@ -402,7 +408,7 @@ kv::Result Model::ExecuteTransaction(const kv::Transaction& transaction,
     for (size_t n = 0; n < results.size(); ++n)
       Change(transaction.branches[outcome.branch][n], results[n]);
   }
-  return answer;
+  return sent;
 }
 
 kv::Result Model::ExecuteWrite(const kv::Step& write, kv::Version version) {

@@ -41,6 +41,7 @@ class Model {
     std::optional<kv::Result> answer;  // of a write that took effect
     uint64_t step = 0;                 // at which it did
     bool refused = false;              // the client was told that it never will
+    std::vector<kv::StepResult> piece_results = {};  // of a large transaction
   };
   using CallPointer = std::shared_ptr<Call>;
 
@@ -127,7 +128,7 @@ class Model {
 
   void Execute(const LogFollower& log, const Committed& next,
                const kv::ApplyResult& applied);
-  kv::Result ExecuteTransaction(const kv::Transaction& transaction,
+  kv::Result ExecuteTransaction(const Call& call,
                                 const kv::ApplyResult& applied, kv::Op op);
   kv::Result ExecuteWrite(const kv::Step& write, kv::Version version);
   ModelOutcome EvaluateAt(const kv::Transaction& transaction,

@@ -82,6 +82,9 @@ class QueueUsers : public Workload {
     map_ = std::make_shared<kv::ClusterMap>(world_->first_map());
     redis::EngineOptions options{.map = [this] { return NewestMap(); },
                                  .page_bytes = random_.Between(64, 200)};
+    // So most commits of several pages are large transactions.
+    if (options.page_bytes % 2 == 0)
+      options.piece_bytes = 3 * options.page_bytes;
     for (int n = 0; n < kListeners; ++n) {
       if (n + 1 == kListeners && random_.Chance(1, 4))
         options.settings = "other";

@@ -46,6 +46,28 @@ void Workload::Think(uint64_t most_ms, Task task) {
   world_->queue().Add(at_ms * kMillisecond, std::move(task));
 }
 
+// The model sees a large transaction as a whole, with its last request.
+void Workload::ExecutePiece(SimClient* client, const kv::Request& request,
+                            uint64_t timeout_nanos, Done done) {
+  client->Execute(
+      request, nullptr,
+      [this, request, done = std::move(done)](kv::Result result) {
+        if (IsUnexpected(result.code)) Fail("a piece fails: " + result.message);
+        if (result.ok() && result.transaction->succeeded) {
+          const auto append = [](const auto& more, auto* all) {
+            all->insert(all->end(), more.begin(), more.end());
+          };
+          const kv::Transaction& piece = *request.As<kv::Transaction>();
+          Pieces& all = pieces_[request.extension->holder];
+          append(piece.comparisons, &all.whole.comparisons);
+          append(piece.branches[kv::kThen], &all.whole.branches[kv::kThen]);
+          append(result.transaction->results, &all.results);
+        }
+        done({}, std::move(result));
+      },
+      timeout_nanos);
+}
+
 void Workload::Execute(SimClient* client, kv::Request request,
                        uint64_t timeout_nanos, Done done) {
   // It settles an unknown write (kv/request/unknown_write.h), and changes no
@@ -60,7 +82,15 @@ void Workload::Execute(SimClient* client, kv::Request request,
         timeout_nanos);
   }
   model().AddPagesOf(request);
+  if (request.reserve() == kv::Extension::Reserve::kPiece) {
+    return ExecutePiece(client, request, timeout_nanos, std::move(done));
+  }
   const Model::CallPointer call = model().Begin(request);
+  if (request.IsOfPieces()) {
+    Pieces all = std::move(pieces_.extract(request.extension->holder).mapped());
+    call->request.SetBody(all.whole);
+    call->piece_results = std::move(all.results);
+  }
   // A read that reserves does not confirm the leadership.
   using enum kv::Extension::Reserve;
   call->request.stale |=

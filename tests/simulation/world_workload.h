@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 
 #include "tests/simulation/sim_model.h"
@@ -60,7 +61,16 @@ class Workload {
   size_t running_ = 1;  // programs
 
  private:
+  struct Pieces {
+    kv::Transaction whole;
+    std::vector<kv::StepResult> results;
+  };
+
+  void ExecutePiece(SimClient* client, const kv::Request& request,
+                    uint64_t timeout_nanos, Done done);
+
   const char* const property_;
+  std::map<uint64_t, Pieces> pieces_;  // by holder
 };
 
 }  // namespace kv739::world

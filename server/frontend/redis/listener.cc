@@ -49,7 +49,7 @@ EngineOptions CompleteEngineOptions(EngineOptions options,
       std::tuple(options.max_key_bytes, options.max_value_bytes,
                  options.max_command_bytes, options.holds_popped,
                  scripts.enabled, absl::ToInt64Milliseconds(scripts.time),
-                 scripts.memory_bytes),
+                 scripts.memory_bytes, options.transaction_bytes),
       " ");
   options.server_id = absl::Uniform<uint64_t>(absl::BitGen()) << 8;
   return options;
@@ -136,6 +136,9 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   services_.started_at = backend_.MonotonicTime();
   services_.count_unknown = [counts = counts_](absl::string_view name) {
     counts->AddUnknown(name);
+  };
+  services_.count_limit = [counts = counts_](Limit limit) {
+    ++counts->limit_errors[static_cast<size_t>(limit)];
   };
   Listen();
   poller_->SetTurnEnd([this] { EndTurn(); });

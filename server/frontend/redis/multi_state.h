@@ -16,8 +16,6 @@ namespace kv739::redis {
 
 // Each takes two of a transaction's comparisons.
 inline constexpr size_t kMaxWatchedKeys = kv::kMaxTransactionSteps / 2;
-inline constexpr size_t kMaxMultiCommands = 32'768;
-inline constexpr size_t kMaxMultiBytes = kv::kMaxExtendedBytes + (4 << 20);
 
 struct MultiState {
   struct Queued {

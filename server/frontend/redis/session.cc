@@ -53,7 +53,7 @@ void Session::Advance() {
   advancing_ = true;
   client_.active_at = services_->backend->MonotonicTime();
   Authenticate();
-  while (!queue_.empty() && !waiting_ && !IsFull() && !database_before_exec_ &&
+  while (!queue_.empty() && !waiting_ && !IsFull() && !before_exec_ &&
          !blocking_ && jobs_.size() < kMaxBatchJobs &&
          Prepare(queue_.front())) {
     Pending next = std::move(queue_.front());
@@ -278,8 +278,8 @@ void Session::RunOnKeys(Pending next) {
   const bool splits =
       next.command->Has(Command::kSplittable) &&
       keys > kv::kMaxTransactionSteps &&
-      (keys > services_->options.max_keys() ||
-       4 * (next.bytes + 16 * keys) > services_->options.max_written_bytes());
+      (keys > kMaxKeysOfEntry || !services_->options.HasCollections() ||
+       4 * (next.bytes + 16 * keys) > kv::kMaxExtendedBytes);
   Job job;
   job.calls.push_back(CallOf(std::move(next)));
   job.calls[0].removed = 0;
@@ -351,10 +351,10 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
   if (submitted_ == 0 && jobs_.empty()) {
     started_bytes_ = 0;
     const bool committed = reply[0] == '*' && !absl::StartsWith(reply, "*-");
-    if (database_before_exec_ && !committed) {
-      client_.database = *database_before_exec_;
+    if (before_exec_ && !committed) {
+      std::tie(client_.database, client_.name) = *before_exec_;
     }
-    database_before_exec_.reset();
+    before_exec_.reset();
   }
   if (job.kind == Job::Kind::kPart || job.kind == Job::Kind::kLastPart) {
     const size_t limit = services_->options.max_command_bytes;

@@ -171,8 +171,9 @@ class Session final : public LocalOwner,
   std::optional<Blocking> blocking_;
 
   MultiState multi_;
-  // Set while an EXEC with a SELECT runs: the database if it does not commit.
-  std::optional<Database> database_before_exec_;
+  // Set while an EXEC runs that changes them: the database and the client's
+  // name if it does not commit.
+  std::optional<std::pair<Database, std::string>> before_exec_;
   PartReplies parts_;
 };
 

@@ -43,13 +43,15 @@ void Session::Queue(Pending next) {
         FindSubcommand(command->subcommands(), next.arguments, services_);
     if (!row.ok()) return Reject(command, std::string(row.status().message()));
   }
-  if (multi_.queued.size() == kMaxMultiCommands ||
-      multi_.bytes + next.bytes > kMaxMultiBytes) {
-    return Reject(command,
-                  absl::StrCat("ERR MULTI takes at most ", kMaxMultiCommands,
-                               " commands and ", kMaxMultiBytes >> 20,
-                               " MiB; use smaller transactions, or a pipeline "
-                               "without MULTI"));
+  const size_t max_commands =
+      services_->options.transaction_bytes / kBytesPerKey;
+  const size_t max_bytes = services_->options.transaction_bytes + (4 << 20);
+  if (multi_.queued.size() == max_commands ||
+      multi_.bytes + next.bytes > max_bytes) {
+    return Reject(
+        command,
+        absl::StrCat("ERR MULTI takes at most ", max_commands, " commands and ",
+                     max_bytes >> 20, " MiB; see redis.transaction_bytes"));
   }
   if (!multi_.rejected) {
     multi_.bytes += next.bytes;
@@ -66,7 +68,7 @@ void Session::Exec(bool doomed) {
     return Answer(EncodeError(
         "EXECABORT Transaction discarded because of previous errors."));
   }
-  const Database database = client_.database;
+  std::pair before(client_.database, client_.name);
   Job job{.kind = Job::Kind::kExec, .watched = std::move(multi.watched)};
   size_t local_bytes = 0;
   for (auto& [command, call] : multi.queued) {
@@ -81,7 +83,9 @@ void Session::Exec(bool doomed) {
     call.database = client_.database;
     job.calls.push_back(std::move(call));
   }
-  if (client_.database != database) database_before_exec_ = database;
+  if (before != std::pair(client_.database, client_.name)) {
+    before_exec_ = std::move(before);
+  }
   started_bytes_ += multi.bytes + local_bytes;
   AddJob(std::move(job));
 }

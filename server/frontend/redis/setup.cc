@@ -90,6 +90,9 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.engine.exec_error_array = settings.redis_exec_error_array;
   options.scripts.time = absl::Milliseconds(settings.redis_script_timeout_ms);
   options.scripts.memory_bytes = settings.redis_script_memory_bytes;
+  options.engine.script_time = options.scripts.time;
+  options.engine.transaction_bytes = options.scripts.transaction_bytes =
+      settings.redis_transaction_bytes;
   options.scripts.enabled = settings.redis_scripts;
   options.allow_flush = settings.redis_allow_flush;
   // The other half is for lib739kv, gRPC and HTTP.

@@ -206,7 +206,7 @@ void StoreCombined(KeyContext& c, ValueType type, const Combined& result) {
   c.keys().Put(c.Key(1), {.type = type});
   Collection& target = *c.Open(1, type);
   for (const auto& [member, score] : result) {
-    if (target.written_bytes() > kv::kMaxExtendedBytes) break;
+    if (target.written_bytes() > c.keys().max_written_bytes()) break;
     if (type == ValueType::kSet) {
       kv::PutMember(target, member);
     } else {

@@ -1,5 +1,6 @@
 // EVAL and its variants, and the commands that a script calls. The session has
 // already found the script, and checked the number of keys.
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -62,7 +63,8 @@ std::string RunScriptCall(KeyContext& eval, Arguments arguments,
   }
   const Call call = command->CallWith(std::move(arguments),
                                       eval.call().database, eval.Random());
-  Reply reply(protocol);
+  Reply reply(protocol,
+              std::max(kMaxReplyBytes, eval.keys().max_written_bytes()));
   KeyContext context(&eval.pass(), &eval.identity(), &call, &reply);
   // One read for all keys of a command. MSET needs none.
   if (command->keys.step == 1 && command->keys.last != command->keys.first &&

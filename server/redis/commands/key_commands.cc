@@ -44,7 +44,7 @@ void CopyKey(KeyContext& c, const std::string& from, const std::string& to) {
   keys.Put(to, {.type = value.type}, ttl_ms);
   keys.Open(to, value.type, c.Random())
       ->CopyFrom(*keys.Open(from, value.type, c.Random()),
-                 kv::kMaxExtendedBytes);
+                 keys.max_written_bytes());
   keys.EndCommand();
 }
 

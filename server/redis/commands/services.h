@@ -73,6 +73,7 @@ struct Services {
   // Counts an unknown command, or "command|subcommand". Any thread.
   std::function<void(absl::string_view name)> count_unknown =
       [](absl::string_view) {};
+  std::function<void(Limit)> count_limit = [](Limit) {};
 
   struct Sentinel {
     std::function<bool()> is_ready = [] { return true; };  // this server

@@ -284,9 +284,6 @@ void RunXSetId(KeyContext& c) {
   Collection* const stream = OpenExistingStream(c, 1, kNoSuchKey);
   if (stream == nullptr) return;
   kv::StreamCounts counts = kv::StreamCounts::Of(*stream);
-  if (id < counts.highest_deleted)
-    return c.reply().Error(
-        absl::StrCat(kSmaller, "current max_deleted_entry_id"));
   if (id.Order() < stream->OrderAt(stream->size() - 1)) {
     return c.reply().Error(
         absl::StrCat(kSmaller, "the target stream top item"));

@@ -90,8 +90,9 @@ struct Batch {
   std::shared_ptr<Turn> script_turn;
 
   size_t conflicts = 0;
-  std::string contended_key;   // of the last conflict
-  uint64_t since_unix_ms = 0;  // of its first reservation
+  absl::Duration waited_for_holders;  // that were busy
+  std::string contended_key;          // of the last conflict
+  uint64_t since_unix_ms = 0;         // of its first reservation
 
   ReadBudget::Reservation memory;
   size_t part_bytes = 0;  // of the replies to earlier parts of the first job

@@ -4,12 +4,16 @@
 #include <functional>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "kv/base/page_key.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/base/notification.h"
+#include "server/log/logging.h"
 #include "server/redis/execution/direct_reads.h"
+#include "server/redis/execution/pieces.h"
 #include "server/redis/script/script_batch.h"
 
 namespace kv739::redis {
@@ -23,6 +27,8 @@ constexpr size_t kMostUnbudgetedBytes = 2 << 20;
 // needs more, its jobs depend on each other, so it waits for one page at a
 // time.
 constexpr size_t kMostPageReads = 3;
+// A job that computes for longer starts again on a pool's thread.
+constexpr absl::Duration kLongestListenerWork = absl::Milliseconds(200);
 
 bool IsPage(absl::string_view key) { return kv::RootOfPage(key).has_value(); }
 
@@ -45,7 +51,7 @@ void BatchAttempt::Evaluate() {
   // A script must not run again for a replay. Its first pass only finds KEYS.
   const bool has_script = HasScript(batch_->current());
   const bool waits = has_script ? pass_.needs_runner || !fetched_.empty()
-                                : needs_disk_ || page_reads_ >= kMostPageReads;
+                                : needs_pool_ || page_reads_ >= kMostPageReads;
   ScriptPool* const pool = has_script ? shared_.pool : shared_.readers;
   workspace_.emplace(&fetched_,
                      batch_->may_defer && !has_script && !terms_.has_receipts,
@@ -57,22 +63,28 @@ void BatchAttempt::Evaluate() {
   on_pool_ = waits && pool != nullptr;
   workspace_->SetPageReader(std::bind_front(&BatchAttempt::ReadPage, this));
   if (!on_pool_) {
+    const bool may_move = !has_script && pool != nullptr;
+    if (may_move) workspace_->SetTimeLimit(kLongestListenerWork);
     evaluation_ = redis::Evaluate(batch_->current(), &pass_);
-    return OnEvaluated();
+    if (!may_move || !workspace_->is_late()) return OnEvaluated();
+    needs_pool_ = true;
+    shared_.deadlines->OnProgress(batch_.get());
+    return Run();
   }
+  workspace_->SetTimeLimit(options_.work_time());
   // Others need not wait for a batch that waits for a thread.
   if (reservation_) {
     reservation_->set_idle(true);
     reservation_->KeepAlive();
   }
   pool->Post([this, self = shared_from_this()](ScriptRunner& runner) mutable {
-    const absl::Duration began = backend_->MonotonicTime();
-    const bool late = began >= Deadlines::Earliest(*batch_);
+    TakeTime();
+    const bool late = counted_at_ >= Deadlines::Earliest(*batch_);
     if (!late) EvaluateOnPool(runner);
-    backend_->Post([this, self = std::move(self), began, late] {
+    backend_->Post([this, self = std::move(self), late] {
       if (late) return Run();
       if (interruption_) return OnFetchFailed(*std::move(interruption_));
-      Deadlines::OnScriptTime(batch_.get(), backend_->MonotonicTime() - began);
+      Deadlines::OnScriptTime(batch_.get(), TakeTime());
       OnEvaluated();
     });
   });
@@ -92,20 +104,34 @@ void BatchAttempt::EvaluateOnPool(ScriptRunner& runner) {
       [&] { return !interruption_ && load(workspace_->missing()); });
   evaluation_ = redis::Evaluate(batch_->current(), &pass_);
   workspace_->SetLoader(nullptr);
+  if (!evaluation_.abort && workspace_->missing().empty()) {
+    evaluation_.transaction = workspace_->MakeTransaction();
+  }
 }
 
-// The budget belongs to the listener's thread.
-const KeyState* BatchAttempt::ReadPage(const std::string& key) {
+absl::Duration BatchAttempt::TakeTime() {
+  const absl::Duration now = backend_->MonotonicTime();
+  return now - std::exchange(counted_at_, now);
+}
+
+size_t BatchAttempt::max_fetched_bytes() const {
+  return std::max(options_.max_command_bytes,
+                  may_be_large_ ? options_.transaction_bytes : 0);
+}
+
+// For a pool's thread, since the budget belongs to the listener's.
+bool BatchAttempt::ExceedsBudget() const {
   const ReadBudget::Reservation& memory = batch_->memory;
-  const size_t budgeted =
-      memory.exclusive ? options_.max_command_bytes : memory.bytes;
-  if (on_pool_ ? fetched_bytes_ > budgeted + kMostUnbudgetedBytes
-               : !MayHold(fetched_bytes_)) {
-    return nullptr;
-  }
+  return fetched_bytes_ >
+         kMostUnbudgetedBytes +
+             (memory.exclusive ? max_fetched_bytes() : memory.bytes);
+}
+
+const KeyState* BatchAttempt::ReadPage(const std::string& key) {
+  if (on_pool_ ? ExceedsBudget() : !MayHold(fetched_bytes_)) return nullptr;
   DirectRead read =
       ReadPageDirectly(options_, fetched_, key, /*may_wait=*/on_pool_);
-  needs_disk_ = needs_disk_ || (read.needs_disk && shared_.readers != nullptr);
+  needs_pool_ = needs_pool_ || (read.needs_disk && shared_.readers != nullptr);
   if (!read.state) return nullptr;
   fetched_bytes_ += read.state->value->bytes();
   return &(fetched_[key] = *std::move(read.state));
@@ -115,7 +141,7 @@ const KeyState* BatchAttempt::ReadPage(const std::string& key) {
 // finds on its way.
 bool BatchAttempt::ReadUndeclaredKey(const std::string& key) {
   if (!reservation_ || reservation_->GroupOf(key) != terms_.led_here ||
-      batch_->conflicts > 0 || fetched_bytes_ > kMostUnbudgetedBytes) {
+      batch_->conflicts > 0 || ExceedsBudget()) {
     return false;
   }
   DirectRead read = ReadKeyDirectly(options_, *batch_->identity(), key);
@@ -137,13 +163,13 @@ bool BatchAttempt::Load(std::vector<std::string> keys, ScriptRunner& runner) {
     return IsPage(key) ? ReadPage(key) != nullptr : ReadUndeclaredKey(key);
   });
   if (keys.empty()) return true;
-  if (terms_.led_here && reservation_ &&
-      fetched_bytes_ <= kMostUnbudgetedBytes) {
+  if (terms_.led_here && reservation_ && !ExceedsBudget()) {
     std::optional<FetchedKeys> fetched =
         FetchKeysHere(backend_,
                       {.identity = batch_->identity(),
                        .keys = keys,
-                       .deadline = Deadlines::Earliest(*batch_),
+                       .deadline = Deadlines::Earliest(*batch_) +
+                                   backend_->MonotonicTime() - counted_at_,
                        .roots = &fetched_,
                        .reservation = reservation_,
                        .led_here = terms_.led_here},
@@ -157,6 +183,7 @@ bool BatchAttempt::Load(std::vector<std::string> keys, ScriptRunner& runner) {
   }
   const auto done = std::make_shared<server::Notification>();
   backend_->Post([this, keys = std::move(keys), done]() mutable {
+    Deadlines::OnScriptTime(batch_.get(), TakeTime());
     Read(std::move(keys), /*may_wait=*/false,
          [this, done](FetchedKeys fetched) {
            if (!Keep(&fetched)) interruption_ = std::move(fetched);
@@ -199,8 +226,13 @@ void BatchAttempt::OnEvaluated() {
   // then run without it.
   if (evaluation_.abort && (!is_void || runs_alone || workspace_->is_late() ||
                             workspace_->HasTooManyKeys())) {
-    if (!runs_alone)
-      batch_->jobs[complete].reply = std::move(evaluation_.abort);
+    if (!runs_alone) {
+      Job& job = batch_->jobs[complete];
+      job.reply = std::move(evaluation_.abort);
+      if (evaluation_.limit) {
+        ReportLimit(*evaluation_.limit, job, *job.reply);
+      }
+    }
     shared_.deadlines->OnProgress(batch_.get());
     return Shorten(std::max<size_t>(complete, 1));
   }
@@ -208,7 +240,7 @@ void BatchAttempt::OnEvaluated() {
   if (is_void) {
     const std::vector<std::string>& missing = workspace_->missing();
     const bool lacks_pages = absl::c_all_of(missing, IsPage);
-    if (lacks_pages && needs_disk_ && !on_pool_) return Run();
+    if (lacks_pages && needs_pool_ && !on_pool_) return Run();
     page_reads_ += lacks_pages ? 1 : 0;
     return Fetch(missing);
   }
@@ -241,23 +273,29 @@ void BatchAttempt::Fetch(std::vector<std::string> keys) {
        });
 }
 
+void BatchAttempt::BeginReservation() {
+  if (reservation_) return;
+  if (batch_->since_unix_ms == 0) {
+    batch_->since_unix_ms = absl::ToUnixMillis(backend_->WallTime());
+  }
+  reservation_ = std::make_shared<Reservation>(
+      backend_, options_, batch_->identity(),
+      kv::Extension{.holder = ++shared_.last_holder,
+                    .since_unix_ms = batch_->since_unix_ms});
+}
+
 void BatchAttempt::Read(std::vector<std::string> keys, bool may_wait,
                         absl::AnyInvocable<void(FetchedKeys)> done) {
   if (!reservation_ && (batch_->conflicts > 0 || batch_->MayWrite()) &&
       options_.HasCollections()) {
-    if (batch_->since_unix_ms == 0) {
-      batch_->since_unix_ms = absl::ToUnixMillis(backend_->WallTime());
-    }
-    reservation_ = std::make_shared<Reservation>(
-        backend_, options_, batch_->identity(),
-        kv::Extension{.holder = ++shared_.last_holder,
-                      .since_unix_ms = batch_->since_unix_ms});
+    BeginReservation();
   }
   KeyFetch fetch{.identity = batch_->identity(),
                  .deadline = shared_.deadlines->OfRequest(*batch_),
                  .roots = &fetched_,
                  .reservation = reservation_,
                  .led_here = terms_.led_here};
+  fetch.max_bytes = std::max(fetch.max_bytes, max_fetched_bytes());
   if (may_wait && reservation_ && reservation_->empty()) {
     // At first, the groups are asked at the same time.
     const raft::GroupId group = reservation_->GroupOf(keys.front());
@@ -278,7 +316,7 @@ void BatchAttempt::Read(std::vector<std::string> keys, bool may_wait,
 
 bool BatchAttempt::MayHold(size_t fetched_bytes) {
   fetched_bytes_ = fetched_bytes;
-  return fetched_bytes_ <= options_.max_command_bytes &&
+  return fetched_bytes_ <= max_fetched_bytes() &&
          budget_.TryReserve(&batch_->memory, held_bytes());
 }
 
@@ -293,15 +331,20 @@ bool BatchAttempt::Keep(FetchedKeys* fetched) {
   atomic_ = atomic_ &&
             (!reservation_ || KV739_PLANTED(Y4_reserved_read_is_trusted)) &&
             (only_pages || (fetched->atomic && fetched_.empty()));
-  if (!fetched_.empty()) shared_.deadlines->OnProgress(batch_.get());
+  if (!fetched_.empty() || !fetched->atomic)
+    shared_.deadlines->OnProgress(batch_.get());
   fetched_.merge(fetched->states);
   return true;
 }
 
 void BatchAttempt::OnFetchFailed(FetchedKeys fetched) {
   if (!fetched.failure.ok()) return EndWithFailure(std::move(fetched.failure));
-  if (fetched_bytes_ > options_.max_command_bytes) {
-    return EndWithFailure(TooMuchData(options_.max_command_bytes));
+  if (fetched_bytes_ > max_fetched_bytes()) {
+    kv::Result failure = TooMuchData(max_fetched_bytes(), may_be_large_);
+    if (may_be_large_ && batch_->count == 1) {
+      ReportLimit(Limit::kSize, batch_->jobs.front(), failure.message);
+    }
+    return EndWithFailure(std::move(failure));
   }
   if (fetched.conflict.empty()) return EndWithoutMemory(held_bytes());
   EndWithConflict(std::move(fetched.conflict));
@@ -339,24 +382,78 @@ void BatchAttempt::Commit() {
       EndWithReplies(std::move(evaluation_.replies));
     });
   }
+  // A read takes no log entry, so it may be as large as a request.
+  const size_t bytes = SizeOf(commit);
+  if (bytes > (commit.Writes() ? 4 * options_.piece_bytes
+                               : kv::kMaxExtendedBytes) &&
+      options_.HasLevel(kv::kQueueLevel)) {
+    if (workspace_->has_deferred()) {
+      return End({Outcome::Kind::kDeferredStepRejected});
+    }
+    if (!budget_.TryReserve(&batch_->memory, held_bytes() + bytes)) {
+      return EndWithoutMemory(held_bytes() + bytes);
+    }
+    BeginReservation();
+    reservation_->Take(commit.first_key(), /*may_wait=*/false);
+    reservation_->KeepAlive();
+    TakeTime();
+    return CommitPieces(
+        SplitIntoPieces(std::move(commit), options_.piece_bytes), 0);
+  }
+  TransactionOptions options;
+  if (reservation_) options.extension = reservation_->End();
+  if (!options.extension && !commit.receipts.empty())
+    options.extension.emplace();
+  SendCommit(std::move(commit), std::move(options));
+}
+
+// Nothing takes effect before the last piece, whatever becomes of the others.
+void BatchAttempt::CommitPieces(std::vector<kv::Transaction> pieces,
+                                size_t next) {
+  using Reserve = kv::Extension::Reserve;
+  Deadlines::Extend(batch_.get(), TakeTime());
+  const bool is_last = next + 1 == pieces.size();
+  TransactionOptions options{
+      .deadline = shared_.deadlines->OfRequest(*batch_),
+      .extension = reservation_->With(is_last ? Reserve::kCommitPieces
+                                              : Reserve::kPiece),
+      .home_key = pieces.back().first_key()};
+  options.extension->pieces = next;
+  kv::Transaction piece = std::move(pieces[next]);
+  if (is_last) return SendCommit(std::move(piece), std::move(options));
+  options.extension->only_removes = !pass_.adds;
+  RunTransaction(backend_, *batch_->identity(), std::move(piece), options,
+                 [this, self = shared_from_this(), pieces = std::move(pieces),
+                  next](TransactionOutcome outcome) mutable {
+                   kv::Result& failure = outcome.failure;
+                   if (failure.code == kv::Code::kUnknown) {
+                     failure =
+                         kv::Failure(kv::Code::kUnavailable,
+                                     "a group did not confirm a piece of a "
+                                     "large transaction; nothing took effect");
+                   }
+                   if (!failure.ok()) return EndWithFailure(std::move(failure));
+                   if (!outcome.result.succeeded) return EndWithConflict("");
+                   CommitPieces(std::move(pieces), next + 1);
+                 });
+}
+
+void BatchAttempt::SendCommit(kv::Transaction commit,
+                              TransactionOptions options) {
   const bool has_receipts = !commit.receipts.empty();
-  std::optional<kv::Extension> extension;
-  if (reservation_) extension = reservation_->End();
-  if (!extension && has_receipts) extension.emplace();
-  if (extension) extension->only_removes = !pass_.adds;
+  if (options.extension) options.extension->only_removes = !pass_.adds;
+  options.deadline = shared_.deadlines->OfRequest(*batch_);
+  options.needs_results = workspace_->has_deferred();
+  options.may_meet_roots = options_.HasCollections();
   // A pop whose outcome is unknown would lose its element.
-  const bool pops = commit.Writes() && !has_receipts &&
-                    AnyCall(batch_->current(), [](const Call& call) {
-                      return call.attempt != nullptr &&
-                             call.attempt->awaited.empty() && call.may_write;
-                    });
+  options.needs_outcome =
+      (commit.Writes() || !options.home_key.empty()) && !has_receipts &&
+      AnyCall(batch_->current(), [](const Call& call) {
+        return call.attempt != nullptr && call.attempt->awaited.empty() &&
+               call.may_write;
+      });
   std::string first_key = reservation_ ? commit.first_key() : "";
-  RunTransaction(backend_, *batch_->identity(), std::move(commit),
-                 {.deadline = shared_.deadlines->OfRequest(*batch_),
-                  .needs_results = workspace_->has_deferred(),
-                  .needs_outcome = pops,
-                  .may_meet_roots = options_.HasCollections(),
-                  .extension = extension},
+  RunTransaction(backend_, *batch_->identity(), std::move(commit), options,
                  [this, self = shared_from_this(), has_receipts,
                   key = std::move(first_key)](TransactionOutcome outcome) {
                    if (reservation_ && outcome.failure.ok())
@@ -415,6 +512,23 @@ void BatchAttempt::ReplyFromResults() {
                [this, self = shared_from_this()] { ReplyFromResults(); });
 }
 
+// The application may ignore the error, and try the same job for ever.
+void BatchAttempt::ReportLimit(Limit limit, const Job& job,
+                               absl::string_view error) const {
+  shared_.services->count_limit(limit);
+  const Call& call = job.calls.front();
+  const size_t key = call.script != nullptr ? 3 : 1;
+  const bool has_key = key < call.arguments.size() &&
+                       (call.script == nullptr || call.arguments[2] != "0");
+  static server::LogLimit log(60, server::Clock::Real(), /*burst=*/5);
+  log.Log(server::LogLevel::kWarn, server::EventType::kServer,
+          call.script != nullptr ? "Redis script " + call.script->sha
+                                 : "a Redis command or EXEC",
+          has_key ? " on the key " + Excerpt(call.arguments[key]) : "",
+          " has ended at a limit: ",
+          absl::StripPrefix(absl::StripAsciiWhitespace(error), "-ERR "));
+}
+
 void BatchAttempt::EndWithReplies(std::vector<std::string> replies) {
   pass_.keys = nullptr;
   End({.replies = std::move(replies), .pass = std::move(pass_)});
@@ -438,6 +552,11 @@ void BatchAttempt::EndWithConflict(std::string key) {
 void BatchAttempt::EndWithFailure(kv::Result failure) {
   if (failure.subcode == kv::Subcode::kResultDropped) {
     return EndWithoutMemory(held_bytes() + kv::kMaxTransactionResultBytes);
+  }
+  if (failure.subcode == kv::Subcode::kHolderIsBusy &&
+      failure.code != kv::Code::kUnknown &&
+      Deadlines::OnBusyHolder(batch_.get(), TakeTime())) {
+    return End({Outcome::Kind::kHolderIsBusy});
   }
   End(Outcome::Of(std::move(failure), !Deadlines::KeepsHalf(*batch_)));
 }

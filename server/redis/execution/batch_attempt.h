@@ -43,7 +43,9 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
         options_(shared->services->options),
         budget_(*shared->services->budget),
         batch_(std::move(batch)),
-        terms_(batch_->terms()) {}
+        terms_(batch_->terms()),
+        may_be_large_(batch_->MayWrite() || HasScript(batch_->current())),
+        counted_at_(backend_->MonotonicTime()) {}
 
   // Goes on with the keys that it has, unless its time is up. Only kNeedsPlace
   // and failures can be reported within this call.
@@ -60,6 +62,7 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   void Shorten(size_t count);
   bool NeedsPlace() const;
   void Fetch(std::vector<std::string> keys);
+  void BeginReservation();
   void Read(std::vector<std::string> keys, bool may_wait,
             absl::AnyInvocable<void(FetchedKeys)> done);
   // Returns false, with `fetched` unchanged, unless it has all keys.
@@ -67,11 +70,18 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   void OnFetchFailed(FetchedKeys fetched);
   bool AddReceipts(kv::Transaction* commit);
   void Commit();
+  void CommitPieces(std::vector<kv::Transaction> pieces, size_t next);
+  void SendCommit(kv::Transaction commit, TransactionOptions options);
   void OnCommitted(TransactionOutcome outcome, bool has_receipts);
   void ReplyFromResults();
+  // The time since the last call.
+  absl::Duration TakeTime();
+  size_t max_fetched_bytes() const;
+  bool ExceedsBudget() const;
   bool MayHold(size_t fetched_bytes);
   size_t held_bytes() const { return batch_->part_bytes + fetched_bytes_; }
 
+  void ReportLimit(Limit limit, const Job& job, absl::string_view error) const;
   void EndWithReplies(std::vector<std::string> replies);
   void EndWithConflict(std::string key);
   void EndWithFailure(kv::Result failure);
@@ -84,13 +94,15 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   ReadBudget& budget_;
   BatchPtr batch_;
   JobOwner::Terms terms_;  // of the jobs in the last pass
+  const bool may_be_large_;
+  absl::Duration counted_at_;
 
   std::shared_ptr<Reservation> reservation_;
   KeyStates fetched_;
   size_t fetched_bytes_ = 0;
   bool atomic_ = true;       // all of `fetched_` is of one instant
   size_t page_reads_ = 0;    // requests for pages, between evaluations
-  bool needs_disk_ = false;  // for a page of this server's replica
+  bool needs_pool_ = false;  // for the disk, or for a long computation
   std::vector<kv::Comparison> unconfirmed_;  // of keys that were read directly
 
   // Of the last pass.

@@ -1,7 +1,8 @@
 // The one rule for the deadlines of jobs: only time without progress counts. A
-// job's clock stops while its caller's scripts run. It starts again from zero
-// when its batch gets further: earlier jobs end, more keys arrive, or the
-// leader hands it back. Work that conflicts keep discarding is no progress.
+// job's clock stops while its caller's scripts run, while pieces commit, and
+// while a large transaction has one of its keys. It starts again from zero when
+// its batch gets further: earlier jobs end, more keys arrive, or the leader
+// hands it back. Work that conflicts keep discarding is no progress.
 //
 // Threads: the listener's; Earliest() on any.
 #ifndef KV739_SERVER_REDIS_EXECUTION_DEADLINES_H_
@@ -30,7 +31,16 @@ class Deadlines {
   }
   // The scripts of the batch have run for so long, while others waited for it.
   static void OnScriptTime(Batch* batch, absl::Duration time) {
-    if (!Counts(*batch)) return;
+    if (Counts(*batch)) Extend(batch, time);
+  }
+  // False if it has waited too long, as for a holder whose group is lost.
+  static bool OnBusyHolder(Batch* batch, absl::Duration time) {
+    if (batch->waited_for_holders >= absl::Minutes(1)) return false;
+    batch->waited_for_holders += time;
+    Extend(batch, time);
+    return true;
+  }
+  static void Extend(Batch* batch, absl::Duration time) {
     const auto add = [time](std::vector<Job>& jobs) {
       for (Job& job : jobs) job.deadline += time;
     };

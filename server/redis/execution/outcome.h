@@ -22,6 +22,7 @@ struct Outcome {
     kConflict,         // one of `keys` has changed, or another batch has it
     kReceiptRejected,  // the same, or an owner has given up its jobs
     kDeferredStepRejected,  // by the stored value
+    kHolderIsBusy,          // a large transaction has a key
     kNoMemory,              // it needs `bytes`
     // These have a `failure`.
     kRejected,         // the request is too large or not allowed
@@ -78,6 +79,8 @@ inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
       return Step::kPlace;
     case kConflict:
       return batch.can_reserve ? Step::kReserveKeys : Step::kHalve;
+    case kHolderIsBusy:
+      return Step::kReserveKeys;
     case kReceiptRejected:
       return Step::kSettle;
     case kDeferredStepRejected:

@@ -68,6 +68,8 @@ struct AwaitedResult final : server::ReplySink {
 struct FetchLane {
   std::vector<std::string> keys;  // that remain; the last ones are next
   size_t part_size = kv::kMaxTransactionSteps;
+  absl::Duration sent_at;
+  absl::Duration progress;  // the time of its parts so far
 };
 
 class FetchRun : public std::enable_shared_from_this<FetchRun> {
@@ -109,12 +111,13 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
     lane->part_size = std::min(lane->part_size, lane->keys.size());
     kv::Transaction reads =
         ReadsOfKeys(absl::MakeSpan(lane->keys).last(lane->part_size), fetch_);
-    TransactionOptions options{fetch_.deadline};
+    TransactionOptions options{fetch_.deadline + lane->progress};
     if (fetch_.reservation) {
       options.extension = fetch_.reservation->Take(reads.first_key(), waits);
       options.reads_here = GroupOf(reads.first_key()) == fetch_.led_here;
     }
     ++in_flight_;
+    lane->sent_at = backend_->MonotonicTime();
     RunTransaction(
         backend_, *fetch_.identity, std::move(reads), options,
         [self = shared_from_this(), lane](TransactionOutcome outcome) {
@@ -127,6 +130,7 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
     if (!has_ended()) Add(lane, std::move(outcome));
     if (!has_ended() && !lane->keys.empty()) {
       fetched_.atomic = false;
+      lane->progress += backend_->MonotonicTime() - lane->sent_at;
       return Send(lane, /*waits=*/false);
     }
     if (!has_ended() && !started_) StartLanes();
@@ -151,8 +155,9 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
       fetched_.states[lane->keys.back()] = KeyState::Of(std::move(read));
       lane->keys.pop_back();
     }
-    if (bytes_ > kv::kMaxTransactionDataBytes) {
-      fetched_.failure = TooMuchData(kv::kMaxTransactionDataBytes);
+    if (!fetch_.may_hold && bytes_ > fetch_.max_bytes) {
+      fetched_.failure = TooMuchData(
+          fetch_.max_bytes, fetch_.max_bytes != kv::kMaxTransactionDataBytes);
     }
     fetched_.stopped = fetch_.may_hold && !fetch_.may_hold(bytes_);
   }
@@ -206,6 +211,7 @@ void RunTransaction(Backend* backend, const Identity& identity,
                             std::string(status.message()))});
         });
   }
+  if (request->IsOfPieces()) request->key = options.home_key;
   request->needs_outcome = options.needs_outcome;
   const auto send = options.reads_here ? &Backend::ReadHere : &Backend::Execute;
   (backend->*send)(identity.sender, *std::move(request), time_left,
@@ -214,10 +220,12 @@ void RunTransaction(Backend* backend, const Identity& identity,
                    });
 }
 
-kv::Result TooMuchData(size_t limit) {
-  return kv::Failure(kv::Code::kValueTooLarge,
-                     absl::StrCat("the keys hold more than ", limit >> 20,
-                                  " MiB; use fewer keys or elements at once"));
+kv::Result TooMuchData(size_t limit, bool of_transaction) {
+  return kv::Failure(
+      kv::Code::kValueTooLarge,
+      absl::StrCat("the keys hold more than ", limit >> 20, " MiB; ",
+                   of_transaction ? "see redis.transaction_bytes"
+                                  : "use fewer keys or elements at once"));
 }
 
 void FetchKeys(Backend* backend, KeyFetch fetch,

@@ -36,6 +36,7 @@ struct TransactionOptions {
   // collections accept no extended write.
   bool may_meet_roots = false;
   std::optional<kv::Extension> extension;
+  std::string home_key;  // of a piece
 };
 
 // Sends a lone get or increment as such, which is cheaper. The same goes for a
@@ -55,12 +56,12 @@ struct FetchedKeys {
 };
 
 // The failure for keys whose values exceed `limit`.
-kv::Result TooMuchData(size_t limit);
+kv::Result TooMuchData(size_t limit, bool of_transaction);
 
 struct KeyFetch {
   std::shared_ptr<const Identity> identity;
   std::vector<std::string> keys;  // at least one, and each once
-  absl::Duration deadline;
+  absl::Duration deadline;  // it moves by the time of each part that arrives
   // After each part it gets the bytes so far, and can end the fetch. Without
   // it, the keys that exist get empty values.
   absl::AnyInvocable<bool(size_t)> may_hold;
@@ -70,6 +71,7 @@ struct KeyFetch {
   // Empty: none waits.
   std::string waits_at;
   std::optional<raft::GroupId> led_here;  // only with a reservation
+  size_t max_bytes = kv::kMaxTransactionDataBytes;
 };
 
 // Reads at one instant if the values fit in one result, otherwise in parts.

@@ -2,11 +2,11 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <new>
 #include <optional>
 
-#include "kv/request/transaction.h"
 #include "server/redis/commands/sha1.h"
 #include "server/redis/script/channel.h"
 #include "server/redis/script/confinement.h"
@@ -19,7 +19,6 @@ namespace {
 // Of the keys and commands of a batch: the message, its content, decoded pages,
 // and the writes.
 constexpr uint64_t kMemoryPerReceivedByte = 6;
-constexpr uint64_t kMostReceivedBytes = 2 * kMaxReplyBytes;
 
 // Ends the process if the server has gone.
 class ServerLink {
@@ -52,16 +51,17 @@ class ServerLink {
 
 }  // namespace
 
-void ServeScripts(uint64_t memory_bytes) {
+void ServeScripts(uint64_t memory_bytes, uint64_t transaction_bytes) {
   std::set_new_handler(ExitOutOfMemory);
   std::atexit(ExitOutOfMemory);  // cjson calls exit() if malloc() fails
   Sha1Hex("");                   // OpenSSL reads files on its first use
   // Beside Lua's memory there are cjson's buffers, the reply while it grows,
   // the writes and their encoding, and the allocator's gaps.
-  AddressSpaceLimit limit(2 * memory_bytes +
-                              4 * ScriptReplyLimit(memory_bytes) +
-                              3 * kv::kMaxExtendedBytes,
-                          kMemoryPerReceivedByte * kMostReceivedBytes);
+  AddressSpaceLimit limit(
+      2 * memory_bytes + 4 * ScriptReplyLimit(memory_bytes) +
+          4 * transaction_bytes,
+      kMemoryPerReceivedByte * 2 *
+          std::max<uint64_t>(kMaxReplyBytes, transaction_bytes));
   const absl::Status confined = ConfineProcess(&limit);
   ServerLink server(&limit);
   server.Send(ScriptMessageKind::kReady, confined.message());

@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
+#include <ctime>
 #include <string>
 #include <utility>
 
@@ -28,7 +29,7 @@ constexpr char kLuaProcessFlag[] = "--run-lua-scripts";
 // Runs before main() and the program's other initializers, so that every
 // program that can start a Lua process, including tests, can also be one.
 __attribute__((constructor(101))) void BecomeLuaProcess(int argc, char** argv) {
-  if (argc != 3 || std::strcmp(argv[0], kLuaProcessName) != 0 ||
+  if (argc != 4 || std::strcmp(argv[0], kLuaProcessName) != 0 ||
       std::strcmp(argv[1], kLuaProcessFlag) != 0) {
     return;
   }
@@ -36,17 +37,20 @@ __attribute__((constructor(101))) void BecomeLuaProcess(int argc, char** argv) {
   // No script arrives before this, so an orphan only reads the end of its
   // input.
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  ServeScripts(std::strtoull(argv[2], nullptr, 10));
+  ServeScripts(std::strtoull(argv[2], nullptr, 10),
+               std::strtoull(argv[3], nullptr, 10));
   ::_exit(EXIT_SUCCESS);
 }
 
 // Returns 0 or an error number.
-int SpawnLuaProcess(int input, int output, uint64_t memory_bytes, pid_t* pid) {
+int SpawnLuaProcess(int input, int output, const ScriptLimits& limits,
+                    pid_t* pid) {
   std::string name = kLuaProcessName;
   std::string flag = kLuaProcessFlag;
-  std::string memory = absl::StrCat(memory_bytes);
-  const std::array<char*, 4> arguments = {name.data(), flag.data(),
-                                          memory.data()};
+  std::string memory = absl::StrCat(limits.memory_bytes);
+  std::string writes = absl::StrCat(limits.transaction_bytes);
+  const std::array<char*, 5> arguments = {name.data(), flag.data(),
+                                          memory.data(), writes.data()};
   const char* const libraries = std::getenv("LD_LIBRARY_PATH");
   std::string variable =
       absl::StrCat("LD_LIBRARY_PATH=", libraries != nullptr ? libraries : "");
@@ -73,7 +77,7 @@ int SpawnLuaProcess(int input, int output, uint64_t memory_bytes, pid_t* pid) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LuaProcess>> LuaProcess::Start(
-    uint64_t memory_bytes) {
+    const ScriptLimits& limits) {
   // One pair for each direction: a reader is woken needlessly whenever the peer
   // takes what was written to the same socket.
   std::array<int, 2> down = {-1, -1};
@@ -88,7 +92,7 @@ absl::StatusOr<std::unique_ptr<LuaProcess>> LuaProcess::Start(
       ::setsockopt(up[0], SOL_SOCKET, SO_RCVTIMEO, &kWait, sizeof kWait) == 0;
   pid_t pid = 0;
   const int error =
-      connected ? SpawnLuaProcess(down[1], up[1], memory_bytes, &pid) : errno;
+      connected ? SpawnLuaProcess(down[1], up[1], limits, &pid) : errno;
   ::close(down[1]);
   ::close(up[1]);
   std::unique_ptr<LuaProcess> process(new LuaProcess(up[0], down[0]));
@@ -101,6 +105,13 @@ LuaProcess::~LuaProcess() {
   Stop();
   ::close(input_);
   ::close(output_);
+}
+
+absl::Duration LuaProcess::CpuTime() const {
+  clockid_t clock = 0;
+  timespec time = {};
+  if (::clock_getcpuclockid(pid_, &clock) == 0) ::clock_gettime(clock, &time);
+  return absl::DurationFromTimespec(time);
 }
 
 int LuaProcess::Stop() {

@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/redis/script/channel.h"
+#include "server/redis/script/script_pool.h"
 
 namespace kv739::redis {
 
@@ -18,7 +19,7 @@ class LuaProcess {
  public:
   // The process is killed when the calling thread ends.
   static absl::StatusOr<std::unique_ptr<LuaProcess>> Start(
-      uint64_t memory_bytes);
+      const ScriptLimits& limits);
   LuaProcess(const LuaProcess&) = delete;
   LuaProcess& operator=(const LuaProcess&) = delete;
   ~LuaProcess();
@@ -26,6 +27,7 @@ class LuaProcess {
   // Its system calls block for at most 20 ms.
   ScriptChannel& channel() { return channel_; }
   pid_t pid() const { return pid_; }
+  absl::Duration CpuTime() const;  // zero if it has ended
   // Kills it unless it has ended. Returns the status of waitpid().
   int Stop();
 

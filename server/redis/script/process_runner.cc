@@ -30,24 +30,39 @@ absl::Status ReportProcessFailure(absl::string_view what) {
 
 }  // namespace
 
-// A ScriptChannel::MayWait.
+// A ScriptChannel::MayWait. It counts the CPU time of the process, so a busy
+// host only makes a script slow. A process that does not run at all uses it up
+// at a tenth of that speed.
 class ProcessRunner::TimeBudget {
  public:
-  TimeBudget(absl::Duration time, const std::atomic<bool>* stopping)
-      : time_(time), left_(time), stopping_(stopping) {}
+  TimeBudget(absl::Duration time, const LuaProcess* process,
+             const std::atomic<bool>* stopping)
+      : time_(time), left_(time), process_(process), stopping_(stopping) {}
 
   bool operator()() const {
+    // Most scripts end before the first reading, which is a system call.
+    constexpr absl::Duration kShortestStep = absl::Milliseconds(2);
     // After a longer step the server was suspended, which is not the script's
     // fault.
     constexpr absl::Duration kLongestStep = absl::Milliseconds(200);
-    const auto before = std::exchange(last_, std::chrono::steady_clock::now());
-    left_ -= std::min(absl::FromChrono(last_ - before), kLongestStep);
+    const absl::Duration step =
+        absl::FromChrono(std::chrono::steady_clock::now() - last_);
+    if (step >= kShortestStep) {
+      const absl::Duration cpu = process_->CpuTime();
+      left_ -=
+          std::max(cpu - cpu_.value_or(cpu), std::min(step, kLongestStep) / 10);
+      cpu_ = cpu;
+      last_ = std::chrono::steady_clock::now();
+    }
     return !spent() && !*stopping_;
   }
-  void SkipWait() const { last_ = std::chrono::steady_clock::now(); }
+  void SkipWait(std::chrono::steady_clock::time_point since) const {
+    last_ += std::chrono::steady_clock::now() - since;
+  }
   void Restart() const {
-    SkipWait();
+    last_ = std::chrono::steady_clock::now();
     left_ = time_;
+    cpu_.reset();
   }
   bool spent() const { return left_ <= absl::ZeroDuration(); }
 
@@ -55,8 +70,10 @@ class ProcessRunner::TimeBudget {
   const absl::Duration time_;
   // absl::FunctionRef calls only const functions.
   mutable absl::Duration left_;
+  mutable std::optional<absl::Duration> cpu_;
   mutable std::chrono::steady_clock::time_point last_ =
       std::chrono::steady_clock::now();
+  const LuaProcess* const process_;
   const std::atomic<bool>* const stopping_;
 };
 
@@ -92,7 +109,7 @@ absl::Status ProcessRunner::StartProcess() {
     return absl::FailedPreconditionError(
         "ERR scripts are disabled on this server; see redis.scripts");
   }
-  auto started = LuaProcess::Start(limits_.memory_bytes);
+  auto started = LuaProcess::Start(limits_);
   if (!started.ok()) {
     return ReportProcessFailure(absl::StrCat(
         "cannot start a process for scripts: ", started.status().message(),
@@ -100,7 +117,7 @@ absl::Status ProcessRunner::StartProcess() {
         "files"));
   }
   process_ = *std::move(started);
-  const TimeBudget budget(kProcessStartTime, stopping_);
+  const TimeBudget budget(kProcessStartTime / 10, process_.get(), stopping_);
   const std::optional<ScriptMessage> ready =
       process_->channel().Receive(kMaxReplyBytes, budget);
   if (budget.spent()) {
@@ -129,7 +146,7 @@ absl::Status ProcessRunner::Exchange(ScriptMessage::Kind kind,
     if (absl::Status s = StartProcess(); !s.ok()) return s;
   }
   affinity_.Bind(process_->pid());
-  const TimeBudget budget(limits_.time, stopping_);
+  const TimeBudget budget(limits_.time, process_.get(), stopping_);
   if (process_->channel().Send(kind, request, budget)) {
     return AwaitDone(budget, handler);
   }
@@ -142,15 +159,16 @@ absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget,
                                       Handler handler) {
   using Kind = ScriptMessage::Kind;
   ScriptChannel& channel = process_->channel();
-  while (const auto message = channel.Receive(kMaxReplyBytes, budget)) {
+  const size_t max_bytes = kMaxReplyBytes + limits_.transaction_bytes;
+  while (const auto message = channel.Receive(max_bytes, budget)) {
     const Kind kind = message->kind;
     if (kind == Kind::kLog) {
       LogForScript(message->payload);
       continue;
     }
-    budget();
+    const auto began = std::chrono::steady_clock::now();
     const std::optional<std::string> answer = handler(kind, message->payload);
-    if (kind == Kind::kKeys || kind == Kind::kListKeys) budget.SkipWait();
+    if (kind == Kind::kKeys || kind == Kind::kListKeys) budget.SkipWait(began);
     if (!answer ||
         (NeedsAnswer(kind) && !channel.Send(Kind::kAnswer, *answer, budget))) {
       break;

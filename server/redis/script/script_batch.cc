@@ -1,5 +1,6 @@
 #include "server/redis/script/script_batch.h"
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -39,7 +40,9 @@ ScriptRequest RequestOfPass(const Pass& pass) {
       options.max_command_bytes,
       options.page_bytes,
       options.holds_popped,
-      options.server_id};
+      options.server_id,
+      options.transaction_bytes,
+      static_cast<uint64_t>(absl::ToInt64Milliseconds(options.script_time))};
   if (!options.map) return request;
   const std::shared_ptr<const kv::ClusterMap> map = options.map();
   request.feature_level = map->feature_level;
@@ -77,8 +80,11 @@ class ScriptBatch {
     if (evaluation_.replies.size() == jobs_.size())
       evaluation_.replies.pop_back();
     pass_.rest.reset();
-    return {.replies = std::move(evaluation_.replies),
-            .abort = EncodeError(status.message())};
+    Evaluation failed{.replies = std::move(evaluation_.replies),
+                      .abort = EncodeError(status.message())};
+    if (absl::IsDeadlineExceeded(status)) failed.limit = Limit::kTime;
+    if (absl::IsResourceExhausted(status)) failed.limit = Limit::kMemory;
+    return failed;
   }
 
  private:
@@ -214,6 +220,7 @@ class ScriptBatch {
     if (result.abort) {
       evaluation_.overflowed = result.overflowed;
       evaluation_.may_run_alone = result.may_run_alone;
+      evaluation_.limit = result.limit;
       evaluation_.abort = std::move(result.abort);
       return job() != nullptr &&
                      IsOneReply(*evaluation_.abort, Protocol::kResp2)
@@ -223,7 +230,10 @@ class ScriptBatch {
     if (evaluation_.replies.empty()) return std::nullopt;
     if (!pass_.keys->missing().empty()) return "";
     kv::Transaction& transaction = evaluation_.transaction.emplace();
-    return kv::ReadTransaction(&in, &transaction) && IsAllowed(transaction)
+    return kv::ReadTransaction(&in, &transaction,
+                               std::max(kv::kMaxExtendedSteps,
+                                        2 * pass_.options->max_keys())) &&
+                   IsAllowed(transaction)
                ? Answer("")
                : std::nullopt;
   }

@@ -25,6 +25,8 @@ struct ScriptRequest {
   uint64_t page_bytes = 0;
   bool holds_popped = false;
   uint64_t server_id = 0;
+  uint64_t transaction_bytes = 0;
+  uint64_t script_time_ms = 0;
   // Of the cluster map.
   uint32_t feature_level = kv::kFeatureLevel;
   kv::Namespaces expiring;
@@ -32,7 +34,8 @@ struct ScriptRequest {
     return std::tie(self.now_unix_ns, self.max_reply_bytes, self.timeout_ms,
                     self.max_key_bytes, self.max_value_bytes,
                     self.max_command_bytes, self.page_bytes, self.holds_popped,
-                    self.server_id, self.feature_level, self.expiring);
+                    self.server_id, self.transaction_bytes, self.script_time_ms,
+                    self.feature_level, self.expiring);
   }
 };
 
@@ -73,9 +76,10 @@ struct ScriptResult {
   bool may_run_alone = false;
   bool adds = false;
   JobEffects effects;
+  std::optional<Limit> limit;
   static auto Fields(auto& self) {
     return std::tie(self.abort, self.overflowed, self.may_run_alone, self.adds,
-                    self.effects);
+                    self.effects, self.limit);
   }
 };
 

@@ -31,6 +31,8 @@ EngineOptions OptionsOfRequest(const ScriptRequest& request) {
           .max_key_bytes = request.max_key_bytes,
           .max_value_bytes = request.max_value_bytes,
           .max_command_bytes = request.max_command_bytes,
+          .transaction_bytes = request.transaction_bytes,
+          .script_time = absl::Milliseconds(request.script_time_ms),
           .map = [map] { return map; },
           .page_bytes = request.page_bytes,
           .holds_popped = request.holds_popped,
@@ -128,7 +130,8 @@ bool ServeScriptPass(absl::string_view request, ScriptInterpreter* interpreter,
       std::move(evaluation.abort), evaluation.overflowed,
       evaluation.may_run_alone, pass.adds,
       JobEffects::Of(absl::MakeConstSpan(jobs).first(evaluation.replies.size()),
-                     pass, /*ends=*/commits)});
+                     pass, /*ends=*/commits),
+      evaluation.limit});
   if (commits) kv::AppendTransaction(keys.MakeTransaction(), &result);
   send(ScriptMessageKind::kDone, result);
   return true;

@@ -13,9 +13,10 @@ namespace kv739::redis {
 
 // Of one run.
 struct ScriptLimits {
-  absl::Duration time = absl::Seconds(1);
+  absl::Duration time = absl::Seconds(1);  // of the CPU
   uint64_t memory_bytes = 64 << 20;
   bool enabled = true;
+  uint64_t transaction_bytes = 16 << 20;  // as in EngineOptions
 };
 
 // Its destructor ends the running scripts, and waits for their tasks.

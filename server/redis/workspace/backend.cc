@@ -48,6 +48,13 @@ std::string CredentialsOf(const Identity& identity) {
                                : absl::StrCat(writes, "t", caller->token);
 }
 
+std::string RanTooLong(const EngineOptions& options, absl::Duration limit) {
+  return absl::StrCat(
+      "ran for more than ", absl::FormatDuration(limit),
+      "; nothing was written; see redis.",
+      limit == options.timeout ? "timeout_ms" : "script_timeout_ms");
+}
+
 bool IsOutage(const kv::Result& failure) {
   using enum kv::Code;
   if (IsFullDisk(failure)) return false;

@@ -6,6 +6,7 @@
 #ifndef KV739_SERVER_REDIS_WORKSPACE_BACKEND_H_
 #define KV739_SERVER_REDIS_WORKSPACE_BACKEND_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -33,6 +34,13 @@ struct Identity {
   std::string write_denial;
 };
 
+// What a key costs a transaction beside its bytes, in memory and in time.
+inline constexpr size_t kBytesPerKey = 256;
+inline constexpr size_t kMaxKeysOfEntry = 16384;
+
+// What ends a job that is too much work. The numbers index RedisCounts.
+enum class Limit : uint8_t { kTime, kMemory, kSize, kLast = kSize };
+
 struct EngineOptions {
   // How long a command is retried while the cluster makes no progress.
   absl::Duration timeout = absl::Milliseconds(1800);
@@ -40,6 +48,11 @@ struct EngineOptions {
   uint32_t max_value_bytes = kv::kMaxValueBytes;
   // Of one command: for the values that it holds, and again for its reply.
   size_t max_command_bytes = kMaxReplyBytes;
+  // What one command, EXEC or script may write, and may read in order to.
+  size_t transaction_bytes = 256 << 20;
+  size_t piece_bytes = 1 << 20;  // in which a large transaction is committed
+  // How long it may compute on a thread of its own, if `timeout` is shorter.
+  absl::Duration script_time = absl::ZeroDuration();
   size_t read_memory = 128 << 20;   // of all commands; see ReadBudget
   server::Access::GetMap map = {};  // any thread; none: as the newest cluster
   size_t page_bytes = kv::kPageBytes;
@@ -63,11 +76,14 @@ struct EngineOptions {
   }
   // Of one command, EXEC or script.
   size_t max_keys() const {
-    return HasCollections() ? 16384 : kv::kMaxTransactionSteps;
+    if (HasLevel(kv::kQueueLevel)) return transaction_bytes / kBytesPerKey;
+    return HasCollections() ? kMaxKeysOfEntry : kv::kMaxTransactionSteps;
   }
   size_t max_written_bytes() const {
+    if (HasLevel(kv::kQueueLevel)) return transaction_bytes;
     return HasCollections() ? kv::kMaxExtendedBytes : kv::kMaxTransactionBytes;
   }
+  absl::Duration work_time() const { return std::max(timeout, script_time); }
 };
 
 // Of keys, by commands that only read.
@@ -116,6 +132,9 @@ raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key);
 
 // Tells callers apart whose requests cannot share a transaction.
 std::string CredentialsOf(const Identity& identity);
+
+// The end of the error for a job that has computed for longer than `limit`.
+std::string RanTooLong(const EngineOptions& options, absl::Duration limit);
 
 // The cluster did not serve the request in time, whatever it asked for.
 bool IsOutage(const kv::Result& failure);

@@ -31,24 +31,27 @@ bool WatchedKeysHold(const Job& job, Workspace& keys) {
   return hold;
 }
 
-// A replay has no limits: its transaction has already taken effect.
-void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
-  if (job.reply) return reply->Encoded(*job.reply);
-  if (!WatchedKeysHold(job, *pass->keys)) return reply->NullArray();
+// A replay has no limits: its transaction has already taken effect. Returns
+// false if the job's scripts have run out of time.
+bool RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
+  if (job.reply || !WatchedKeysHold(job, *pass->keys)) {
+    job.reply ? reply->Encoded(*job.reply) : reply->NullArray();
+    return true;
+  }
   if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
-  const absl::Duration deadline = ScriptClock(*pass) + pass->options->timeout;
+  const absl::Duration time = pass->options->work_time();
+  const absl::Duration deadline = ScriptClock(*pass) + time;
+  bool is_late = false;
   for (const Call& call : job.calls) {
     if (call.script != nullptr && pass->abort.empty() &&
         ScriptClock(*pass) > deadline) {
-      pass->abort =
-          absl::StrCat("ERR the scripts of this EXEC ran for more than ",
-                       absl::FormatDuration(pass->options->timeout),
-                       " (redis.timeout_ms); nothing was written, split it "
-                       "into smaller ones");
+      is_late = true;
+      pass->abort = absl::StrCat("ERR the scripts of this EXEC ",
+                                 RanTooLong(*pass->options, time));
     }
     if (has_limits && (!pass->abort.empty() || pass->keys->ExceedsLimits() ||
                        reply->overflowed())) {
-      return;
+      break;
     }
     if (call.handler == nullptr) {
       reply->Encoded(call.reply);
@@ -56,6 +59,7 @@ void RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
     }
     KeyContext(pass, job.identity.get(), &call, reply).Run();
   }
+  return !is_late;
 }
 
 }  // namespace
@@ -71,13 +75,15 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   for (const Job& job : jobs) {
     Reply reply(job.protocol, pass->max_reply_bytes);
     keys.BeginJob();
-    RunJob(job, /*has_limits=*/true, pass, &reply);
+    const bool in_time = RunJob(job, /*has_limits=*/true, pass, &reply);
     if (keys.ExceedsLimits() || keys.needs_commit()) {
       evaluation.abort = EncodeError(TooLargeForTransaction(*pass->options));
       evaluation.may_run_alone = true;
+      evaluation.limit = Limit::kSize;
     } else if (!pass->abort.empty()) {
       evaluation.abort = EncodeError(pass->abort);
       evaluation.may_run_alone = keys.is_late();
+      if (keys.is_late() || !in_time) evaluation.limit = Limit::kTime;
     } else if (reply.overflowed()) {
       evaluation.abort = reply.Take();
       evaluation.overflowed = true;
@@ -117,7 +123,10 @@ std::string TooLargeForTransaction(const EngineOptions& options) {
   return absl::StrCat("ERR one command, EXEC or script may use at most ",
                       options.max_keys(), " keys and write at most ",
                       options.max_written_bytes() >> 20,
-                      " MiB; nothing was written, split it into smaller ones");
+                      " MiB; nothing was written; ",
+                      options.HasLevel(kv::kQueueLevel)
+                          ? "see redis.transaction_bytes"
+                          : "upgrade all servers for a higher limit");
 }
 
 }  // namespace kv739::redis

@@ -28,7 +28,8 @@ struct Evaluation {
   bool overflowed = false;  // with `abort`: the reason is the size of its reply
   bool may_run_alone =
       false;  // with `abort`: only the first job gets the error
-  std::optional<kv::Transaction> transaction;  // if a Lua process has made it
+  std::optional<Limit> limit;                  // with `abort`
+  std::optional<kv::Transaction> transaction;  // if a pool has made it
 };
 
 // Stops when the batch is large enough for one transaction.

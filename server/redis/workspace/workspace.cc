@@ -118,10 +118,8 @@ bool Workspace::CountWork(size_t bytes) {
   busy_ += std::clamp(now - std::exchange(clock_read_at_, now),
                       absl::ZeroDuration(), kLongestWorkStep);
   if (is_late()) {
-    fault_ = absl::StrCat("the command or EXEC ran for more than ",
-                          absl::FormatDuration(options_.timeout),
-                          " (redis.timeout_ms); nothing was written, split it "
-                          "into smaller ones");
+    fault_ =
+        absl::StrCat("the command or EXEC ", RanTooLong(options_, max_busy_));
     return false;
   }
   work_ = 0;
@@ -355,7 +353,7 @@ size_t Workspace::written_bytes() const {
 bool Workspace::ExceedsLimits() const {
   return HasTooManyKeys() ||
          written_bytes() +
-                 (max_bytes_ == kv::kMaxExtendedBytes ? key_bytes_ : 0) >
+                 (max_bytes_ >= kv::kMaxExtendedBytes ? key_bytes_ : 0) >
              max_bytes_;
 }
 

@@ -42,7 +42,8 @@ class Workspace final : private kv::PageSource {
         may_defer_(may_defer),
         options_(*options),
         max_keys_(options->max_keys()),
-        max_bytes_(options->max_written_bytes()) {}
+        max_bytes_(options->max_written_bytes()),
+        max_busy_(options->timeout) {}
 
   // ---- for commands; pointers are valid until the key is written ----
 
@@ -87,8 +88,8 @@ class Workspace final : private kv::PageSource {
   // The changes of collections become those of their keys.
   void EndCommand();
   bool CountWork(size_t bytes) override;
-  // The pass has computed for longer than the timeout, so it must end.
-  bool is_late() const { return busy_ > options_.timeout; }
+  // The pass has computed for too long, so it must end.
+  bool is_late() const { return busy_ > max_busy_; }
 
   // ---- for the executor ----
 
@@ -107,6 +108,7 @@ class Workspace final : private kv::PageSource {
   const std::string& fault() const { return fault_; }
   // Without a clock, the pass is never busy.
   void SetClock(const Backend* clock) { clock_ = clock; }
+  void SetTimeLimit(absl::Duration time) { max_busy_ = time; }
   // How long the pass has computed. It is 0 unless that was a lot of work.
   absl::Duration busy() const { return busy_; }
 
@@ -120,6 +122,7 @@ class Workspace final : private kv::PageSource {
   bool has_deferred() const { return has_deferred_; }
   size_t keys() const { return entries_.size(); }
   size_t written_bytes() const;
+  size_t max_written_bytes() const { return max_bytes_; }
   bool HasTooManyKeys() const { return keys() > max_keys_; }
   bool ExceedsLimits() const;
 
@@ -186,6 +189,7 @@ class Workspace final : private kv::PageSource {
   const EngineOptions& options_;
   const size_t max_keys_;
   const size_t max_bytes_;
+  absl::Duration max_busy_;
   absl::AnyInvocable<bool()> loader_;
   absl::AnyInvocable<const KeyState*(const std::string&)> page_reader_;
   std::shared_ptr<const kv::ClusterMap> map_;  // once it is needed

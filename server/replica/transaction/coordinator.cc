@@ -9,7 +9,7 @@
 #include "kv/joined_hash.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
-#include "server/replica/transaction/transaction_plan.h"
+#include "server/replica/transaction/coordinator_run.h"
 
 namespace kv739::server {
 namespace {
@@ -38,56 +38,6 @@ kv::Result AnswerOf(kv::PartOutcome outcome) {
 
 }  // namespace
 
-// One part of the current attempt.
-struct TransactionCoordinator::Call : TransactionPart {
-  raft::NodeId node;  // that was asked; none: not sent
-  uint64_t heard_nanos = 0;
-  int redirects = 0;
-  bool answered = false;
-  raft::Index prepared;
-  uint64_t digest = 0;
-  std::optional<uint64_t> peek;
-};
-
-struct TransactionCoordinator::Run {
-  Operation request;
-  std::vector<Operation> copies;  // that the client has sent meanwhile
-  size_t bytes = 0;
-  uint64_t since_nanos = 0;
-  uint64_t deadline_nanos = 0;
-  std::optional<kv::Age> age;     // from the first attempt on
-  std::optional<kv::Age> holder;  // of the reservation that ends with it
-  // It reads all groups twice before it takes intents.
-  bool only_reads = false;
-  bool may_peek = true;  // the first of those reads needs no read index
-  bool peeking = false;
-  std::optional<uint64_t> first_digest;
-  // What earlier attempts have met.
-  bool after_conflict = false;
-  raft::GroupId contended = raft::kNoGroup;  // is prepared first, and alone
-  bool prefers_destinations = false;
-  // Once a comparison is known to fail: only the `else` branch.
-  std::optional<kv::Transaction> outdated;
-
-  kv::TransactionId id;
-  std::vector<Call> calls;  // home's part first
-  bool collecting = false;  // replies count
-
-  const kv::Transaction& whole() const {
-    return *request.As<kv::Transaction>();
-  }
-  bool joins_hashes() const {
-    return !request.IsWrite() && request.extension == nullptr;
-  }
-  // The peeks of all other groups must precede a group's confirmed read. Home
-  // peeks first, so a single participant need not wait for a second request.
-  PartRequest::Mode mode() const {
-    using Mode = PartRequest::Mode;
-    if (!peeking) return only_reads ? Mode::kRead : Mode::kPrepare;
-    return calls.size() == 2 ? Mode::kPeekThenRead : Mode::kPeek;
-  }
-};
-
 void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   if (JoinRun(&request)) return;
   const auto run = std::make_shared<Run>();
@@ -100,6 +50,7 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   if (request.reserve() == kv::Extension::Reserve::kEnd) {
     run->holder = AgeOfHolder(request);
   }
+  if (request.IsOfPieces()) run->age = AgeOfHolder(request);
   request.sets_expiry = whole.SetsExpiry();
   request.weight = static_cast<uint32_t>(whole.size());
   run->request = std::move(request);
@@ -138,6 +89,7 @@ bool TransactionCoordinator::JoinRun(Operation* request) {
 
 void TransactionCoordinator::Attempt(const RunPointer& run) {
   if (!context_.leads()) return End(run, context_.Deposed(run->request));
+  if (run->request.IsOfPieces() && !run->is_piece()) return DecidePieces(run);
   const std::shared_ptr<const kv::SlotTable> table = context_.machine().slots();
   if (table == nullptr)
     return RetryLater(run, "the group does not know its slots yet");
@@ -145,11 +97,13 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
   const TransactionRoutes routes{context_.group(), *table, *map,
                                  run->prefers_destinations};
   // If home has lost the first key, its entry says so for the session.
-  if (!routes.IsLocal(run->request.key) ||
-      (!run->outdated &&
-       absl::c_all_of(kv::KeysOf(run->whole()), [&](const kv::KeyUse& use) {
-         return routes.IsLocal(use.key);
-       }))) {
+  const auto is_local = [&](const kv::KeyUse& use) {
+    return routes.IsLocal(use.key);
+  };
+  if (!run->is_piece() &&
+      (!routes.IsLocal(run->request.key) ||
+       (!run->outdated &&
+        absl::c_all_of(kv::KeysOf(run->whole()), is_local)))) {
     return RunLocally(run);
   }
   std::optional<std::vector<TransactionPart>> parts =
@@ -158,6 +112,7 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
     return RetryLater(run, "a key's slot is moving");
   run->calls.clear();
   for (TransactionPart& part : *parts) run->calls.push_back({std::move(part)});
+  if (run->is_piece()) return BeginPiece(run);
   if (run->only_reads || run->holder) return Begin(run);
   // Intents would be taken in vain while home's own keys are held.
   ClaimOwnKeys(run, run->calls.front().part, false,
@@ -200,24 +155,24 @@ void TransactionCoordinator::ClaimOwnKeys(
   if (context_.locks().idle()) return (this->*granted)(run);
   // A commit takes the place of its reservation, at the front of the queue.
   const std::optional<kv::Age> holder = std::exchange(run->holder, {});
-  context_.Claim(
-      {.keys = ClaimedKeys(own, run->after_conflict),
-       .age = holds_intents ? run->age : std::nullopt,
-       .since_nanos = holder ? 0 : run->since_nanos,
-       .deadline_nanos = run->deadline_nanos,
-       .bytes = run->bytes,
-       .done = [this, run, granted](LockQueue::Outcome outcome,
-                                    std::string why) {
-         if (outcome == LockQueue::Outcome::kCancelled || !context_.leads()) {
-           End(run, context_.Deposed(run->request));
-         } else if (outcome == LockQueue::Outcome::kGranted) {
-           (this->*granted)(run);
-         } else if (outcome == LockQueue::Outcome::kConflict) {
-           RetryNow(run);
-         } else {
-           End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
-         }
-       }});
+  context_.Claim({.keys = ClaimedKeys(own, run->after_conflict),
+                  .age = holds_intents ? run->age : std::nullopt,
+                  .since_nanos = holder ? 0 : run->since_nanos,
+                  .deadline_nanos = run->deadline_nanos,
+                  .bytes = run->bytes,
+                  .done = [this, run, granted](LockQueue::Outcome outcome,
+                                               std::string why) {
+                    if (outcome == LockQueue::Outcome::kCancelled ||
+                        !context_.leads()) {
+                      End(run, context_.Deposed(run->request));
+                    } else if (outcome == LockQueue::Outcome::kGranted) {
+                      (this->*granted)(run);
+                    } else if (outcome == LockQueue::Outcome::kConflict) {
+                      RetryNow(run);
+                    } else {
+                      End(run, LockQueue::Rejection(outcome, std::move(why)));
+                    }
+                  }});
   if (holder) reservations_.Release(*holder);
 }
 
@@ -226,17 +181,22 @@ void TransactionCoordinator::ClaimOwnKeys(
 // Among many writers of one key, most attempts are outdated. If each took the
 // intents, the one that can succeed would wait for all of them.
 void TransactionCoordinator::ContinueWithElse(const RunPointer& run) {
+  if (run->is_piece()) return End(run, AnswerOf({.holds = false}));
   Release(run.get());
   run->outdated.emplace().branches[kv::kElse] =
       run->whole().branches[kv::kElse];
   Attempt(run);
 }
 
+kv::TransactionId TransactionCoordinator::NewId() {
+  return {context_.group(), context_.core().term(), ++counter_};
+}
+
 void TransactionCoordinator::Begin(const RunPointer& run) {
   if (run->request.IsWrite() && context_.IsOutdated(run->calls.front().part)) {
     return ContinueWithElse(run);
   }
-  run->id = {context_.group(), context_.core().term(), ++counter_};
+  run->id = NewId();
   if (!run->age) {
     run->age = run->holder.value_or(kv::Age{context_.WallMillis(), run->id});
     ++across_groups_;
@@ -306,7 +266,7 @@ void TransactionCoordinator::SendParts(const RunPointer& run) {
     all_answered = all_answered && call.answered;
     const bool waits = first != run->calls.end() && &call != &*first;
     if (!call.answered && !call.node && !waits &&
-        call.group != context_.group()) {
+        &call != &run->calls.front()) {
       Send(run, &call);
     }
   }
@@ -319,8 +279,9 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
   TransactionItem item = PartRequest{
       .prepare = {run->id, *run->age, std::move(call->part)},
       .mode = run->mode(),
-      .holds_intents = (run->calls.size() > 2 || run->holder) &&
-                       call->group != run->contended,
+      .holds_intents =
+          (run->calls.size() > 2 || run->holder || run->is_piece()) &&
+          call->group != run->contended,
       .after_conflict = run->after_conflict,
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
       .timeout_ms =
@@ -344,8 +305,9 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
   }
   const RunPointer run = found->second;
   if (run == nullptr || !run->collecting) return;
-  const auto call = absl::c_find_if(
-      run->calls, [group](const Call& one) { return one.group == group; });
+  const auto call =
+      std::find_if(run->calls.begin() + 1, run->calls.end(),
+                   [group](const Call& one) { return one.group == group; });
   if (call == run->calls.end() || call->answered || call->node != from) return;
   call->heard_nanos = context_.nanos();
   switch (reply.status) {
@@ -370,6 +332,8 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
     case Status::kWaiting:
       return;
     case Status::kConflict:
+      // It must not wait while its earlier pieces hold keys.
+      if (run->is_piece()) return ContinueWithElse(run);
       run->after_conflict = true;
       run->contended = group;
       return RetryNow(run);
@@ -393,6 +357,7 @@ void TransactionCoordinator::OnReply(raft::NodeId from, raft::GroupId group,
 void TransactionCoordinator::OnAllAnswered(const RunPointer& run) {
   run->collecting = false;
   if (run->only_reads) return EndRound(run);
+  if (run->is_piece()) return EndPiece(run);
   ClaimOwnKeys(run, run->calls.front().part, true,
                &TransactionCoordinator::Decide);
 }
@@ -426,6 +391,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
       decide.writers[branch].push_back({call.group, call.prepared});
     }
   }
+  if (run->pieces) decide.writers[kv::kThen] = run->pieces->writers;
   decide.others = MergeOutcomes(others);
   decide.others.holds = decide.others.holds && !run->outdated;
   decide.own = std::move(own.part);
@@ -438,7 +404,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
   entry.sequence = request.sequence;
   entry.floor = request.floor;
   entry.session_caller = request.session_caller;
-  entry.map_epoch = request.map_epoch;
+  entry.map_epoch = run->pieces ? run->pieces->map_epoch : request.map_epoch;
   entry.sets_expiry = request.sets_expiry;
   entry.adds_data = request.adds_data;
   entry.weight = static_cast<uint32_t>(decide.own.size());
@@ -479,6 +445,8 @@ void TransactionCoordinator::Release(Run* run) {
   run->collecting = false;
   if (id.counter == 0) return;
   attempts_.erase(id);
+  if (const auto pieces = std::exchange(run->pieces, {}))
+    ReleasePieces(*pieces);
   const kv::Decision* const decision = context_.open().FindDecision(id);
   for (const Call& call : run->calls) {
     const bool only_read = call.answered && !call.prepared;
@@ -571,11 +539,13 @@ void TransactionCoordinator::AnswerInquiry(raft::NodeId from,
     return;
   }
   kv::Finish finish{inquiry.id, inquiry.prepared};
-  if (const kv::Decision* decision = context_.open().FindDecision(inquiry.id)) {
+  if (const kv::Decision* decision =
+          context_.open().FindDecision(inquiry.id.whole())) {
     for (const kv::Participant& writer : decision->writers) {
       if (writer.group == group &&
           (writer.prepared == inquiry.prepared ||
            KV739_PLANTED(X5_late_prepare_finished_again))) {
+        if (inquiry.id.piece() != 0) return;  // it is told in its turn
         KV739_PROBE(server_inquiry_finds_a_decision);
         finish.branch = decision->branch;
       }
@@ -585,6 +555,7 @@ void TransactionCoordinator::AnswerInquiry(raft::NodeId from,
 }
 
 void TransactionCoordinator::Tick() {
+  SweepPieces();
   std::vector<std::pair<RunPointer, raft::GroupId>> silent;
   for (const auto& [id, run] : attempts_) {
     if (run == nullptr || !run->collecting) continue;
@@ -610,6 +581,7 @@ void TransactionCoordinator::Tick() {
 }
 
 void TransactionCoordinator::Reset() {
+  pieces_.clear();
   for (const auto& [id, run] : std::exchange(attempts_, {})) {
     if (run != nullptr && run->collecting)
       End(run, context_.Deposed(run->request));

@@ -27,6 +27,8 @@ class TransactionCoordinator {
 
   // `after_conflict`: its entry has met an intent.
   void Start(Operation request, bool after_conflict);
+  // A renewal or release of a reservation also holds for the holder's pieces.
+  void OnHolderRequest(const Operation& request);
   void OnReply(raft::NodeId from, raft::GroupId group, PartReply reply);
   void OnInquiry(raft::NodeId from, raft::GroupId group,
                  const Inquiry& inquiry);
@@ -34,7 +36,7 @@ class TransactionCoordinator {
   // The term has ended. Answers all runs that do not wait for a callback.
   void Reset();
 
-  bool busy() const { return runs_ > 0; }
+  bool busy() const { return runs_ > 0 || !pieces_.empty(); }
   size_t runs() const { return runs_; }
   bool deciding() const { return !attempts_.empty(); }
   uint64_t across_groups() const { return across_groups_; }
@@ -44,6 +46,16 @@ class TransactionCoordinator {
   struct Call;
   struct Run;
   using RunPointer = std::shared_ptr<Run>;
+  // What a large transaction has prepared so far.
+  struct Pieces {
+    kv::TransactionId id;
+    uint64_t attempts = 0;                  // of all pieces
+    std::vector<kv::TransactionId> pieces;  // they stay in `attempts_`
+    std::vector<kv::Participant> writers;   // in the order of the pieces
+    std::vector<kv::Participant> readers;
+    uint64_t map_epoch = 0;  // by which the first piece was admitted
+    uint64_t heard_nanos = 0;
+  };
 
   // Takes the request if it repeats one that is running.
   bool JoinRun(Operation* request);
@@ -55,6 +67,7 @@ class TransactionCoordinator {
                     void (TransactionCoordinator::*granted)(const RunPointer&));
   void EnqueueWhole(const RunPointer& run);
   void ContinueWithElse(const RunPointer& run);
+  kv::TransactionId NewId();
   void Begin(const RunPointer& run);
   void PeekOwnPart(const RunPointer& run);
   void OnPeeked(const RunPointer& run, Call* call, uint64_t digest);
@@ -65,6 +78,15 @@ class TransactionCoordinator {
   void EndRound(const RunPointer& run);
   void Decide(const RunPointer& run);
   void OnDecided(const RunPointer& run, kv::Result result);
+
+  // In coordinator_pieces.cc.
+  // Null unless they are exactly those that the request follows.
+  Pieces* PiecesBefore(const Run& run);
+  void BeginPiece(const RunPointer& run);
+  void EndPiece(const RunPointer& run);
+  void DecidePieces(const RunPointer& run);
+  void ReleasePieces(const Pieces& pieces);
+  void SweepPieces();
 
   // Ends the attempt, and releases the intents that no decision needs.
   void Release(Run* run);
@@ -82,8 +104,9 @@ class TransactionCoordinator {
   uint64_t counter_ = 0;
   size_t runs_ = 0;
   uint64_t run_bytes_ = 0;
-  std::map<kv::TransactionId, RunPointer> attempts_;  // null: outcome unknown
+  std::map<kv::TransactionId, RunPointer> attempts_;  // null: only held
   std::vector<RunPointer> paused_;                    // until the next tick
+  std::map<kv::Age, Pieces> pieces_;                  // by holder
   // By session and sequence number.
   std::map<std::pair<uint64_t, uint64_t>, RunPointer> writes_;
   size_t inquiries_ = 0;  // that wait for a read index

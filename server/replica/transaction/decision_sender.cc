@@ -19,8 +19,10 @@ void DecisionSender::SendNew() {
        ++next) {
     const auto& [index, decision] = *next;
     newest_ = index;
-    Unconfirmed& sent =
-        unconfirmed_[decision.id] = {index, decision.branch, decision.writers};
+    Unconfirmed& sent = unconfirmed_[decision.id] = {index, decision.branch};
+    for (const kv::Participant& writer : decision.writers) {
+      sent.writers[writer.group].prepared.push_back(writer.prepared);
+    }
     Send(decision.id, &sent);
     if (KV739_PLANTED(X4_decision_forgotten_early)) sent.writers.clear();
   }
@@ -28,19 +30,33 @@ void DecisionSender::SendNew() {
 
 void DecisionSender::Send(const kv::TransactionId& id, Unconfirmed* decision) {
   decision->sent_nanos = context_.nanos();
-  for (const kv::Participant& writer : decision->writers) {
-    context_.mail().Ask(writer.group,
-                        kv::Finish{id, writer.prepared, decision->branch});
+  for (const auto& [group, writer] : decision->writers) {
+    Send(id, decision->branch, group, writer);
   }
+}
+
+void DecisionSender::Send(const kv::TransactionId& id, kv::Branch branch,
+                          raft::GroupId group, const Writer& writer) {
+  context_.mail().Ask(group,
+                      kv::Finish{id.WithPiece(writer.finished),
+                                 writer.prepared[writer.finished], branch});
 }
 
 void DecisionSender::OnFinished(raft::GroupId from,
                                 const kv::TransactionId& id) {
-  const auto found = unconfirmed_.find(id);
+  const auto found = unconfirmed_.find(id.whole());
   if (found == unconfirmed_.end()) return;
-  std::erase_if(found->second.writers, [from](const kv::Participant& writer) {
-    return writer.group == from;
-  });
+  Unconfirmed& decision = found->second;
+  const auto writer = decision.writers.find(from);
+  if (writer == decision.writers.end() ||
+      writer->second.finished != id.piece()) {
+    return;
+  }
+  if (++writer->second.finished < writer->second.prepared.size() &&
+      !KV739_PLANTED(X8_only_one_piece_finishes)) {
+    return Send(id, decision.branch, from, writer->second);
+  }
+  decision.writers.erase(writer);
 }
 
 bool DecisionSender::AllFinished() const {
@@ -59,8 +75,8 @@ void DecisionSender::Tick() {
     auto& [id, decision] = *next;
     if (context_.nanos() - decision.sent_nanos >= kResendDecisionNanos) {
       // A group gives up its slots only when they have no intents.
-      std::erase_if(decision.writers, [this](const kv::Participant& writer) {
-        return context_.mail().IsClosed(writer.group);
+      std::erase_if(decision.writers, [this](const auto& writer) {
+        return context_.mail().IsClosed(writer.first);
       });
       Send(id, &decision);
     }

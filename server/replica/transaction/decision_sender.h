@@ -1,5 +1,6 @@
 // Home's leader tells participants its decisions until they confirm them, and
-// then lets the group forget them. Not thread-safe.
+// then lets the group forget them. A group finishes the pieces of a large
+// transaction one at a time, in their order. Not thread-safe.
 #ifndef KV739_SERVER_REPLICA_TRANSACTION_DECISION_SENDER_H_
 #define KV739_SERVER_REPLICA_TRANSACTION_DECISION_SENDER_H_
 
@@ -25,14 +26,20 @@ class DecisionSender {
   void Reset();
 
  private:
+  struct Writer {
+    std::vector<raft::Index> prepared;
+    size_t finished = 0;  // of those; its messages have this as their piece
+  };
   struct Unconfirmed {
     raft::Index decided_at;
     kv::Branch branch = kv::kThen;
-    std::vector<kv::Participant> writers;
+    std::map<raft::GroupId, Writer> writers;
     uint64_t sent_nanos = 0;
   };
 
   void Send(const kv::TransactionId& id, Unconfirmed* decision);
+  void Send(const kv::TransactionId& id, kv::Branch branch, raft::GroupId group,
+            const Writer& writer);
 
   TransactionContext& context_;
   raft::Index newest_;

@@ -13,6 +13,7 @@ constexpr size_t kMessageBytes = 512 << 10;
 
 raft::NodeId GroupMail::Ask(raft::GroupId group, const TransactionItem& item) {
   Belief& belief = beliefs_[group];
+  if (group == context_.group()) belief = {context_.options().self};
   const uint64_t now = context_.turn().now_nanos;
   if (!belief.leader || (belief.asked_nanos != 0 &&
                          (now - belief.asked_nanos > kLeaderSilenceNanos ||

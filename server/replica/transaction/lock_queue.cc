@@ -35,6 +35,8 @@ std::optional<LockQueue::Outcome> LockQueue::Judge(const Claim& claim,
       for (const kv::Intents::Holder& holder : intents->HoldersOf(use.key)) {
         if (!holder.exclusive && !use.exclusive) continue;
         if (!claim.age) return std::nullopt;
+        const bool is_reservation = holder.prepared->id.counter == 0;
+        if (is_reservation && holder.prepared->age == *claim.age) continue;
         if (holder.prepared->age < *claim.age) return Outcome::kConflict;
         waits = true;
       }
@@ -134,29 +136,40 @@ void LockQueue::OnReleased(const std::vector<kv::KeyUse>& keys) {
   if (!changed_keys_.empty()) Settle();
 }
 
-void LockQueue::Sweep(uint64_t now_nanos,
-                      absl::FunctionRef<bool(const kv::Prepared&)> is_stuck) {
-  const auto stuck_home =
-      [&](const Claim& claim) -> std::optional<raft::GroupId> {
-    for (const kv::KeyUse& use : claim.keys) {
-      for (const kv::Intents::Holder& holder : applied_().HoldersOf(use.key)) {
-        if (is_stuck(*holder.prepared)) return holder.prepared->id.home;
+bool LockQueue::RejectForHolder(
+    Place place, absl::FunctionRef<bool(const kv::Prepared&)> is_old) {
+  for (const kv::KeyUse& use : waiters_.at(place).keys) {
+    for (const kv::Intents* intents :
+         {&applied_(), &std::as_const(reserved_)}) {
+      for (const kv::Intents::Holder& holder : intents->HoldersOf(use.key)) {
+        if (!is_old(*holder.prepared)) continue;
+        const kv::TransactionId& id = holder.prepared->id;
+        if (intents == &reserved_ || id.piece() != 0) {
+          End(place, Outcome::kHolderIsBusy,
+              "a key is held by a large Redis transaction; retry");
+        } else {
+          End(place, Outcome::kRejected,
+              absl::StrCat(
+                  "a key is held by a transaction that waits for group ",
+                  id.home.value(),
+                  "; `kv739 status` shows that group's health"));
+        }
+        return true;
       }
     }
-    return std::nullopt;
-  };
+  }
+  return false;
+}
+
+void LockQueue::Sweep(uint64_t now_nanos,
+                      absl::FunctionRef<bool(const kv::Prepared&)> is_old) {
   for (auto next = waiters_.begin(); next != waiters_.end();) {
     const Place place = next->first;
     const Claim& claim = (next++)->second;
     if (Review(place)) continue;
     const bool late = now_nanos + kDeadlineMarginNanos >= claim.deadline_nanos;
     if (!late && now_nanos < claim.since_nanos + kPatienceNanos) continue;
-    if (const std::optional<raft::GroupId> home = stuck_home(claim)) {
-      End(place, Outcome::kRejected,
-          absl::StrCat("a key is held by a transaction that waits for group ",
-                       home->value(),
-                       "; `kv739 status` shows that group's health"));
-    } else if (late) {
+    if (!RejectForHolder(place, is_old) && late) {
       End(place, Outcome::kRejected,
           "too many transactions compete for the same key");
     }

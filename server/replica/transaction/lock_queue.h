@@ -30,7 +30,19 @@ class LockQueue {
   // A client tries another server after a second, so it is told before that.
   static constexpr uint64_t kPatienceNanos = 600'000'000;
 
-  enum class Outcome : uint8_t { kGranted, kConflict, kRejected, kCancelled };
+  enum class Outcome : uint8_t {
+    kGranted,
+    kConflict,
+    kRejected,
+    kHolderIsBusy,  // rejected, but the holder of a key is making progress
+    kCancelled,
+  };
+  static kv::Result Rejection(Outcome outcome, std::string why) {
+    return kv::Failure(kv::Code::kOverloaded, std::move(why),
+                       outcome == Outcome::kHolderIsBusy
+                           ? kv::Subcode::kHolderIsBusy
+                           : kv::Subcode::kNone);
+  }
   struct Claim {
     std::vector<kv::KeyUse> keys;  // valid until `done` is called
     // Set if the transaction may hold intents elsewhere.
@@ -40,7 +52,7 @@ class LockQueue {
     uint64_t since_nanos = 0;  // its place in the queue
     uint64_t deadline_nanos = UINT64_MAX;
     size_t bytes = 0;
-    // Called once, perhaps at once. The text explains kRejected.
+    // Called once, perhaps at once. The text explains a rejection.
     absl::AnyInvocable<void(Outcome, std::string)> done;
   };
 
@@ -66,9 +78,9 @@ class LockQueue {
   // The intents on these keys may be gone.
   void OnReleased(const std::vector<kv::KeyUse>& keys);
   // Grants what was overlooked. Rejects what is near its deadline, and what has
-  // long waited for a transaction that `is_stuck`.
+  // long waited for a transaction or reservation that `is_old`.
   void Sweep(uint64_t now_nanos,
-             absl::FunctionRef<bool(const kv::Prepared&)> is_stuck);
+             absl::FunctionRef<bool(const kv::Prepared&)> is_old);
   void CancelAll();
 
  private:
@@ -85,6 +97,9 @@ class LockQueue {
   bool HasConflictAhead(const kv::KeyUse& use, Place place) const;
   // True if the waiter has left the queue.
   bool Review(Place place);
+  // Rejects the waiter if a key has a holder that `is_old`.
+  bool RejectForHolder(Place place,
+                       absl::FunctionRef<bool(const kv::Prepared&)> is_old);
   void ReviewQueueOf(const std::string& key);
   void End(Place place, Outcome outcome, std::string why = "");
   // Reviews all that changes have affected, then calls back.

@@ -113,10 +113,9 @@ void PartReader::WaitForIntents(Pointer read, bool all_exclusive) {
                                               std::string why) mutable {
     // At once: the next transaction may take the keys in the next turn.
     if (outcome == LockQueue::Outcome::kGranted) return Try(std::move(read));
-    End(std::move(read),
-        outcome == LockQueue::Outcome::kCancelled
-            ? NoLongerLeader()
-            : kv::Failure(kv::Code::kOverloaded, std::move(why)));
+    End(std::move(read), outcome == LockQueue::Outcome::kCancelled
+                             ? NoLongerLeader()
+                             : LockQueue::Rejection(outcome, std::move(why)));
   };
   context_.Claim(std::move(claim));
 }

@@ -49,9 +49,14 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
       std::make_shared<Call>(Call{.from = from, .bytes = BytesOf(part)});
   const kv::OpenTransactions& open = context_.open();
   call->adds_data = !request.only_removes && part.NeedsDiskSpace();
-  const std::string why = context_.WhyRejected(
-      part.SetsExpiry(), calls_.size() + open.prepared().size(),
-      call_bytes_ + open.prepared_bytes());
+  std::string why = context_.WhyRejected(part.SetsExpiry(),
+                                         calls_.size() + open.prepared().size(),
+                                         call_bytes_ + open.prepared_bytes());
+  if (id.piece() != 0 && open.piece_bytes() >= context_.options().piece_bytes) {
+    why = absl::StrCat("the large transactions in group ",
+                       context_.group().value(),
+                       " exceed its leader's redis.transaction_bytes");
+  }
   if (!why.empty()) {
     return context_.mail().Tell(
         from, id.home,
@@ -85,7 +90,9 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
        .done = [this, call](LockQueue::Outcome outcome, std::string text) {
          OnClaimed(call, outcome, std::move(text));
        }});
-  if (reserved) reservations_.Release(age);
+  if (reserved && id.piece() == 0) {
+    reservations_.Release(age);
+  }
 }
 
 void TransactionParticipant::Read(const CallPointer& call, PartRequest request,
@@ -123,9 +130,9 @@ void TransactionParticipant::OnClaimed(const CallPointer& call,
   const kv::Prepared& part = *call->part;
   if (outcome != LockQueue::Outcome::kGranted) {
     const ReplyStatus status =
-        outcome == LockQueue::Outcome::kConflict   ? ReplyStatus::kConflict
-        : outcome == LockQueue::Outcome::kRejected ? ReplyStatus::kRejected
-                                                   : ReplyStatus::kRetry;
+        outcome == LockQueue::Outcome::kConflict    ? ReplyStatus::kConflict
+        : outcome == LockQueue::Outcome::kCancelled ? ReplyStatus::kRetry
+                                                    : ReplyStatus::kRejected;
     return Reply(call,
                  {.id = part.id, .status = status, .detail = std::move(why)});
   }
@@ -178,7 +185,8 @@ void TransactionParticipant::OnFinish(raft::NodeId from,
     return;
   }
   const auto found = prepared.find(finish.prepared);
-  if (found != prepared.end() && found->second->id == finish.id) {
+  if (found != prepared.end() &&
+      found->second->id.whole() == finish.id.whole()) {
     return Finish(finish, finish.branch ? from : raft::NodeId());
   }
   if (KV739_PLANTED(X5_late_prepare_finished_again)) {
@@ -198,16 +206,16 @@ void TransactionParticipant::Finish(const kv::Finish& finish,
   std::shared_ptr<const kv::Prepared> part =
       context_.open().prepared().at(finish.prepared);
   const auto weight = static_cast<uint32_t>(part->keys.size());
-  context_.Propose(
-      finish, weight,
-      [this, confirm_to, part = std::move(part)](const kv::Result& result) {
-        finishing_.erase(part->index);
-        if (!result.ok()) return;
-        if (confirm_to) {
-          context_.mail().Tell(confirm_to, part->id.home, Finished{part->id});
-        }
-        context_.locks().OnReleased(part->keys);
-      });
+  context_.Propose(finish, weight,
+                   [this, confirm_to, id = finish.id,
+                    part = std::move(part)](const kv::Result& result) {
+                     finishing_.erase(part->index);
+                     if (!result.ok()) return;
+                     if (confirm_to) {
+                       context_.mail().Tell(confirm_to, id.home, Finished{id});
+                     }
+                     context_.locks().OnReleased(part->keys);
+                   });
 }
 
 void TransactionParticipant::Sweep() {

@@ -1,5 +1,6 @@
 #include "server/replica/transaction/reservations.h"
 
+#include <algorithm>
 #include <string>
 
 #include "raft/probe.h"
@@ -70,6 +71,7 @@ void Reservations::OnClaimed(Operation request,
   if (outcome == LockQueue::Outcome::kGranted) {
     for (const kv::KeyUse& use : part->keys) holder.keys.insert(use.key);
     holder.parts.push_back(std::move(part));
+    if (holder.parts.size() == 1) holder.since_nanos = context_.nanos();
     granted_.emplace_back(context_.writes().enqueued(), std::move(request));
     context_.task()->Poll(true);
     return context_.task()->Wake();
@@ -78,10 +80,9 @@ void Reservations::OnClaimed(Operation request,
   if (outcome == LockQueue::Outcome::kConflict) {
     return context_.Answer(request, kv::ResultOfTransaction(kv::kElse, {}));
   }
-  context_.Answer(request,
-                  outcome == LockQueue::Outcome::kCancelled
-                      ? context_.Deposed(request)
-                      : kv::Failure(kv::Code::kOverloaded, std::move(why)));
+  context_.Answer(request, outcome == LockQueue::Outcome::kCancelled
+                               ? context_.Deposed(request)
+                               : LockQueue::Rejection(outcome, std::move(why)));
 }
 
 void Reservations::Advance() {
@@ -123,8 +124,13 @@ void Reservations::Sweep() {
   }
   std::vector<kv::Age> silent;
   for (const auto& [age, holder] : holders_) {
+    // The longer a holder has worked, the more is lost by giving it up.
+    const uint64_t worked =
+        holder.parts.empty() ? 0 : holder.heard_nanos - holder.since_nanos;
     if (holder.waiting == 0 &&
-        context_.nanos() > holder.heard_nanos + kReservationNanos) {
+        context_.nanos() >
+            holder.heard_nanos +
+                std::clamp(worked, kReservationNanos, kLongestSilenceNanos)) {
       silent.push_back(age);
     }
   }
@@ -132,6 +138,12 @@ void Reservations::Sweep() {
     KV739_PROBE(server_reservation_expires);
     Release(age);
   }
+}
+
+bool Reservations::IsLong(kv::Age holder) const {
+  const auto found = holders_.find(holder);
+  return found != holders_.end() && !found->second.parts.empty() &&
+         context_.nanos() > found->second.since_nanos + 2 * kReservationNanos;
 }
 
 void Reservations::Reset() {

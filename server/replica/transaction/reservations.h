@@ -30,6 +30,9 @@ inline kv::Age AgeOfHolder(const kv::Request& request) {
 }
 inline bool IsAgeOfHolder(const kv::Age& age) { return !age.first.term; }
 
+// After this time without a request, any holder loses its keys and its pieces.
+inline constexpr uint64_t kLongestSilenceNanos = 2'000'000'000;
+
 class Reservations {
  public:
   using Read = absl::AnyInvocable<void(Operation)>;
@@ -45,6 +48,8 @@ class Reservations {
   void Advance();
   // Ends those whose holders are silent.
   void Sweep();
+  // The holder has had keys for longer than an ordinary batch does.
+  bool IsLong(kv::Age holder) const;
   // The term has ended, and the lock queue has no waiters.
   void Reset();
   bool busy() const { return !holders_.empty() || !granted_.empty(); }
@@ -53,6 +58,7 @@ class Reservations {
   struct Holder {
     std::vector<std::unique_ptr<const kv::Prepared>> parts;
     absl::flat_hash_set<absl::string_view> keys;  // of `parts`
+    uint64_t since_nanos = 0;                     // of its first key
     uint64_t heard_nanos = 0;
     size_t waiting = 0;     // its requests in the lock queue
     bool released = false;  // while some were waiting

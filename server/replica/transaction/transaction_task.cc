@@ -27,6 +27,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
     if (!request.IsWrite() &&
         request.reserve() != kv::Extension::Reserve::kNo &&
         request.reserve() != kv::Extension::Reserve::kEnd) {
+      coordinator_.OnHolderRequest(request);
       return reservations_.OnRequest(std::move(request));
     }
     coordinator_.Start(std::move(request), /*after_conflict=*/false);
@@ -54,7 +55,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
     std::optional<TransactionMessage> message =
         DecodeTransactionMessage(payload);
-    if (!message || context_.stopped() || message->from == context_.group() ||
+    if (!message || context_.stopped() ||
         context_.map()->feature_level < kv::kDataModelLevel ||
         context_.recovery().IsClosed(context_.group())) {
       return;
@@ -88,7 +89,8 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
     participant_.Sweep();
     reservations_.Sweep();
     context_.locks().Sweep(swept_nanos_, [this](const kv::Prepared& prepared) {
-      return participant_.IsStuck(prepared);
+      return prepared.index ? participant_.IsStuck(prepared)
+                            : reservations_.IsLong(prepared.age);
     });
   }
 
@@ -200,8 +202,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
       } else if (outcome == LockQueue::Outcome::kGranted) {
         context_.Enqueue(std::move(*write));
       } else {
-        context_.Answer(*write,
-                        kv::Failure(kv::Code::kOverloaded, std::move(why)));
+        context_.Answer(*write, LockQueue::Rejection(outcome, std::move(why)));
       }
     };
     context_.Claim(std::move(claim));

@@ -77,13 +77,23 @@ def locks(client):
 def scripts(_):
     """A new script, one that exceeds its time, and a large hash."""
     with resp.Connection(6379) as redis:
-        redis.call("EVAL", "while true do end", 0)
+        redis.call("EVAL", "for n = 1, 1e8 do end", 0)
         fields = [word for n in range(1000) for word in (n, LARGEST[:1000])]
         for command in (("EVAL", f"return #'{os.urandom(100_000).hex()}'", 0),
                         ("HSET", "hash", *fields), ("HGETALL", "hash")):
             if isinstance(reply := redis.call(*command), resp.Error):
                 raise Rejected(reply.text)
     time.sleep(15)
+
+
+def largest_script(_):
+    """It writes nearly as much as these servers allow, in many keys, and another deletes them."""
+    with resp.Connection(6381) as redis:
+        for call in ("'set', 'script/' .. n, ('x'):rep(900)", "'del', 'script/' .. n"):
+            reply = redis.call("EVAL", f"for n = 1, 16000 do redis.call({call}) end", 0)
+            if isinstance(reply, resp.Error):
+                raise Rejected(reply.text)
+    time.sleep(30)
 
 
 def large_replies(_):
@@ -99,7 +109,8 @@ def large_replies(_):
         raise Rejected(replies[0].text)
 
 
-ROUNDS = [renewals, large_expiry, small_expiry, slow_watchers, locks, scripts, large_replies]
+ROUNDS = [renewals, large_expiry, small_expiry, slow_watchers, locks, scripts, largest_script,
+          large_replies]
 
 
 def repeat(one_round, config, successes):

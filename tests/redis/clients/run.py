@@ -3,7 +3,8 @@
 
 Each program gets a port on 127.0.0.1 as its argument, and exits with status 0 if all is well.
 The programs share one cluster, and take its servers in turn. The suite "quick" needs the packages
-of `./run install test`. The suite "frameworks" needs `./run install redis_clients`.
+of `./run install test`. The others need `./run install redis_clients`. The suite "backlog" gives
+each job queue 100,000 jobs, on servers with default settings.
 """
 
 import argparse
@@ -25,7 +26,7 @@ import fixture  # noqa: E402
 import servers  # noqa: E402
 
 NPM_DIRECTORY = fixture.ROOT / ".local/redis-clients"
-TIMEOUT_S = 120
+TIMEOUT_S = 600
 
 
 @dataclass
@@ -65,6 +66,7 @@ def framework_programs(scratch: Path) -> dict[str, Program]:
         "sidekiq": Program(["ruby", HERE / "sidekiq_jobs.rb"], ["ruby", "-rsidekiq", "-e", ""]),
         "laravel": php("laravel_queue.php", "Illuminate/Queue"),
         "symfony": php("symfony.php", "Symfony/Component/Lock"),
+        "messenger": php("symfony_messenger.php", "Symfony/Component/Messenger/Bridge/Redis"),
     }
     # Node.js looks for packages beside the program.
     (scratch / "node_modules").symlink_to(NPM_DIRECTORY / "node_modules")
@@ -72,6 +74,16 @@ def framework_programs(scratch: Path) -> dict[str, Program]:
         programs[file.stem.replace("_", "-")] = Program(
             ["node", shutil.copy(file, scratch)],
             ["cmp", HERE / "package.json", NPM_DIRECTORY / "installed.json"])
+    return programs
+
+
+def backlog_programs(frameworks: dict[str, Program], scratch: Path) -> dict[str, Program]:
+    programs = {}
+    for file in sorted((HERE / "backlog").iterdir()):
+        name = file.stem.removesuffix("_queue")
+        copy = shutil.copy(file, scratch / f"backlog_{file.name}")
+        programs[f"{name}-backlog"] = Program([frameworks[name].command[0], copy],
+                                              frameworks[name].probe)
     return programs
 
 
@@ -107,7 +119,8 @@ def run_all(programs: dict[str, Program], target: str, ports: list[int]) -> None
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="suite or program (default: all)")
+    parser.add_argument("names", nargs="*", metavar="NAME",
+                        help="suite or program (default: all but backlog)")
     parser.add_argument("--target", choices=("redis", "kv739"), help="default: both")
     parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD, metavar="DIR")
     options = parser.parse_args()
@@ -115,10 +128,11 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="kv739-clients-") as scratch:
         suites = {"quick": quick_programs(options.build.resolve()),
                   "frameworks": framework_programs(Path(scratch))}
+        suites["backlog"] = backlog_programs(suites["frameworks"], Path(scratch))
         choices = suites | {name: {name: program}
                             for suite in suites.values() for name, program in suite.items()}
         programs: dict[str, Program] = {}
-        for name in options.names or suites:
+        for name in options.names or ("quick", "frameworks"):
             if name not in choices:
                 parser.error(f"no such suite or program: {name}; choose from {', '.join(choices)}")
             programs |= choices[name]
@@ -131,7 +145,9 @@ def main() -> None:
             with servers.redis() as redis:
                 run_all(programs, "redis-server", [redis])
         if options.target != "redis":
-            with servers.kv739(options.build, groups=4) as cluster:
+            with (fixture.running(options.build, 3, redis=True)
+                  if programs.keys() <= suites["backlog"].keys()
+                  else servers.kv739(options.build, groups=4)) as cluster:
                 run_all(programs, "kv739", cluster.redis_ports)
                 for server in cluster.servers.values():
                     fixture.check("runs scripts failed" not in server.output(), server.log)

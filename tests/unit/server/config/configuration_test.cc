@@ -371,7 +371,8 @@ TEST_F(ConfigurationTest, ExplicitSettingsAreKeptUnderALimitWithAWarning) {
   const MemoryBudget memory = {256 * kMebibyte, true};
   FitDefaultsTo(memory, &found);
   EXPECT_EQ(found.settings.block_cache_bytes, 256 * kMebibyte);
-  EXPECT_EQ(found.settings.redis_script_memory_bytes, 8 * kMebibyte);
+  EXPECT_EQ(found.settings.redis_script_memory_bytes, 16 * kMebibyte);
+  EXPECT_EQ(found.settings.redis_transaction_bytes, 16 * kMebibyte);
   EXPECT_THAT(found.ToYaml(), HasSubstr("write_buffer_bytes: 8MiB  # from the "
                                         "memory limit of 256 MiB"));
   EXPECT_TRUE(Settings::Parse(found.ToYaml(), "printed").ok());

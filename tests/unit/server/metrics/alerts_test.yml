@@ -303,6 +303,21 @@ tests:
               summary: group 0 is 12s behind in removing expired keys
               runbook: docs/operating/runbooks.md#kv739expirybacklog
 
+  - interval: 1m
+    input_series:
+      - series: kv739_redis_limit_errors_total{job="kv739", instance="A", limit="size"}
+        values: 0x3 1x20
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: Kv739ScriptAtLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, limit: size}
+            exp_annotations:
+              summary: Redis scripts or transactions end at their size limit, which can stop a job queue
+              runbook: docs/operating/runbooks.md#kv739scriptatlimit
+      - eval_time: 20m
+        alertname: Kv739ScriptAtLimit
+
   # The continuous backup "main" stops after five minutes, and loses its chain
   # after 25. Server B lags from the start. "weekly" is incremental. In the job
   # "other", the only backup is old.

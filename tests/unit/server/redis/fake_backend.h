@@ -123,6 +123,21 @@ class FakeBackend : public Backend {
     done(std::move(result));
   }
 
+  kv::Result ApplyPiece(const kv::Request& request) {
+    kv::Transaction& whole = pieces_[request.extension->holder];
+    if (request.reserve() == kv::Extension::Reserve::kCommitPieces) {
+      kv::Result result = Transact(std::exchange(whole, {}));
+      if (result.ok()) result.transaction->results.clear();
+      return result;
+    }
+    const kv::Transaction& piece = *request.As<kv::Transaction>();
+    const std::vector<kv::Step>& steps = piece.branches[kv::kThen];
+    std::ranges::copy(piece.comparisons, std::back_inserter(whole.comparisons));
+    std::ranges::copy(steps, std::back_inserter(whole.branches[kv::kThen]));
+    return kv::ResultOfTransaction(
+        kv::kThen, {.results = std::vector<kv::StepResult>(steps.size())});
+  }
+
   Task NextTask() {
     const std::lock_guard lock(mutex_);
     Task task;
@@ -217,6 +232,7 @@ class FakeBackend : public Backend {
       return kv::Failure(kv::Code::kInvalidArgument,
                          std::string(valid.message()));
     }
+    if (request.IsOfPieces()) return ApplyPiece(request);
     if (request.IsScan()) return Scan(*request.scan);
     if (request.IsTransaction()) {
       return Transact(*request.As<kv::Transaction>());
@@ -247,6 +263,7 @@ class FakeBackend : public Backend {
   std::multimap<absl::Duration, Task> timers_;
   std::vector<std::pair<kv::Request, Done>> waiting_;
   kv::Version version_ = 1;
+  std::map<uint64_t, kv::Transaction> pieces_;  // by holder
 };
 
 }  // namespace kv739::redis

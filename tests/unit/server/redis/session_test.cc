@@ -299,9 +299,27 @@ TEST_F(SessionTest, AScriptThatOnlyReadsSeesOneInstant) {
   EXPECT_EQ(Do("EVAL MGET_a_b 1 a"), "*2 $3 new $3 new");
 }
 
-TEST_F(SessionTest, ManyKeysGoInPartsOrAreRejected) {
-  EXPECT_THAT(Do(WithKeys("MSET", 16385, " v")),
-              HasSubstr("at most 16384 keys"));
+TEST_F(SessionTest, ALargeWriteIsCommittedInPieces) {
+  EXPECT_EQ(Do(WithKeys("MSET", 20000, " v")), "+OK");
+  EXPECT_EQ(backend_.keys.size(), 20000);
+  EXPECT_GT(backend_.requests.size(), 4);
+  for (const kv::Request& request : backend_.requests) {
+    EXPECT_LT(request.bytes(), 1 << 20);
+    EXPECT_EQ(request.key, backend_.requests.front().key);
+  }
+}
+
+TEST_F(SessionTest, APieceWithoutAnAnswerWritesNothing) {
+  backend_.intercept =
+      [](const kv::Request& request) -> std::optional<kv::Result> {
+    if (request.extension->pieces != 2) return std::nullopt;
+    return kv::Failure(kv::Code::kUnknown, "no answer");
+  };
+  EXPECT_THAT(Do(WithKeys("MSET", 20000, " v")), StartsWith("-UNAVAILABLE"));
+  EXPECT_TRUE(backend_.keys.empty());
+}
+
+TEST_F(SessionTest, ManyKeysGoInParts) {
   EXPECT_THAT(Pipeline({"SET k2400 v", WithKeys("MSET", 1000, " v")}),
               Each("+OK"));
   EXPECT_THAT(Do(WithKeys("MGET", 17000)), StartsWith("*17000 $1 v $1 v"));

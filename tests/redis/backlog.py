@@ -1,0 +1,126 @@
+#!/usr/bin/python3
+"""Large scripts and transactions on real servers with default settings."""
+
+import itertools
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import fixture
+import resp
+from fixture import OPTIONS, wait_for
+
+# They have the shapes of Laravel's script for due jobs, and of BullMQ's drain().
+MOVE = """
+local due = redis.call('zrangebyscore', KEYS[1], '-inf', '+inf')
+redis.call('zremrangebyrank', KEYS[1], 0, #due - 1)
+for i = 1, #due, 100 do redis.call('rpush', KEYS[2], unpack(due, i, math.min(i + 99, #due))) end
+return #due"""
+DRAIN = """
+local deleted = 0
+for _, id in ipairs(redis.call('lrange', KEYS[1], 0, -1)) do
+  deleted = deleted + redis.call('del', id, id .. ':logs', id .. ':children')
+end
+redis.call('del', KEYS[1])
+return deleted"""
+
+
+def add_due_jobs(client: resp.Connection, key: str, count: int, size: int = 1000) -> None:
+    for first in range(0, count, 1000):
+        jobs = ((n, b"%0*d" % (size, n)) for n in range(first, first + 1000))
+        fixture.check(client.call("ZADD", key, *itertools.chain(*jobs)) == 1000, key)
+
+
+def add_waiting_jobs(client: resp.Connection, count: int) -> None:
+    for first in range(0, count, 1000):
+        names = [f"job:{n}" for n in range(first, first + 1000)]
+        replies = client.pipeline(("MSET", *itertools.chain(*((name, 1) for name in names))),
+                                  ("RPUSH", "wait", *names))
+        fixture.check(replies == [resp.OK, first + 1000], replies)
+
+
+class Backlog(fixture.Case):
+    def start(self, servers: int = 3, settings: str = "") -> resp.Connection:
+        self.cluster.configure(servers, redis=True)
+        self.cluster.settings.write_text(settings)
+        self.cluster.start()
+        return self.connect(0)
+
+    def connect(self, server: int) -> resp.Connection:
+        return self.enterContext(resp.Connection(self.cluster.redis_ports[server]))
+
+    def test_due_jobs_move_at_once_while_others_work(self) -> None:
+        client, jobs = self.start(), OPTIONS.jobs
+        add_due_jobs(client, "due", jobs)
+        done = threading.Event()
+
+        def produce(other: resp.Connection) -> int:
+            for pushed in itertools.count():
+                if done.wait(0.01):
+                    break
+                self.assertIsInstance(other.call("LPUSH", "ready", "new"), int)
+                due, ready = other.pipeline(("MULTI",), ("ZCARD", "due"), ("LLEN", "ready"),
+                                            ("EXEC",))[-1]
+                self.assertEqual(due + ready, jobs + pushed + 1)
+            return pushed
+
+        def count(other: resp.Connection) -> None:
+            for expected in itertools.count(1):
+                self.assertEqual(other.call("INCR", "unrelated"), expected)
+                if done.wait(0.01):
+                    return
+
+        with ThreadPoolExecutor() as pool:
+            producer = pool.submit(produce, self.connect(1))
+            counter = pool.submit(count, self.connect(2))
+            try:
+                self.assertEqual(client.call("EVAL", MOVE, 2, "due", "ready"), jobs)
+            finally:
+                done.set()
+        counter.result()
+        self.assertEqual(client.call("RENAME", "ready", "paused"), resp.OK)
+        self.assertEqual(client.call("LLEN", "paused"), jobs + producer.result())
+        self.assertEqual(client.call("LINDEX", "paused", -1), b"%01000d" % (jobs - 1))
+
+    def test_an_exec_and_a_script_use_many_keys(self) -> None:
+        client, keys = self.start(), OPTIONS.jobs * 5 // 2
+        commands = [("SET", f"key:{n}", b"%0540d" % n) for n in range(keys)]
+        client.call("MULTI")
+        for first in range(0, keys, 10_000):
+            client.pipeline(*commands[first:first + 10_000])
+        self.assertEqual(client.call("EXEC"), [resp.OK] * keys)
+        script = "for n = 0, ARGV[1] - 1 do assert(redis.call('del', 'key:' .. n) == 1) end"
+        self.assertEqual(self.connect(1).call("EVAL", script + " return 1", 0, keys), 1)
+        self.assertEqual(client.call("EXISTS", "key:0", f"key:{keys - 1}"), 0)
+
+    def test_a_full_disk_accepts_a_script_that_only_removes(self) -> None:
+        add_waiting_jobs(self.start(1), OPTIONS.jobs)
+        self.cluster.kill(0)
+        self.cluster.settings.write_text("storage.disk_reserve_bytes: 1024GiB\n")
+        self.cluster.launch(0).wait_for_redis(self.cluster.redis_ports[0])
+        client = self.connect(0)
+        wait_for("a full disk", lambda: "OOM" in repr(client.call("SET", "k", 1)))
+        self.assertEqual(client.call("EVAL", DRAIN, 1, "wait"), OPTIONS.jobs)
+        self.assertEqual(client.call("EXISTS", "wait", "job:0"), 0)
+
+    def test_a_limit_is_named_logged_and_counted(self) -> None:
+        client = self.start(1, "redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "
+                               "script_memory_bytes: 8MiB}\n")
+        (metrics,), (server,) = self.cluster.metrics_ports, self.cluster.servers.values()
+        scripts = {
+            "time": ("script_timeout_ms", "while true do end"),
+            "memory": ("script_memory_bytes", "return #string.rep('x', 2e7)"),
+            "size": ("transaction_bytes",
+                     "local v = ('x'):rep(1e6) for n = 1, 20 do redis.call('set', n, v) end")}
+        for limit, (setting, script) in scripts.items():
+            self.assertIn(f"redis.{setting}", client.call("EVAL", script, 1, "queue").text)
+            sha = client.call("SCRIPT", "LOAD", script).decode()
+            server.says(f"script {sha} on the key queue has ended at a limit")
+            with urllib.request.urlopen(f"http://127.0.0.1:{metrics}/metrics") as page:
+                self.assertIn(b'kv739_redis_limit_errors_total{limit="%s"} 1' % limit.encode(),
+                              page.read())
+        self.assertEqual(client.call("EXISTS", 1), 0)
+
+
+if __name__ == "__main__":
+    fixture.run_tests(jobs=10_000)
