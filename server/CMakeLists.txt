@@ -73,7 +73,11 @@ kv739_library(kv739_redis ${redis_sources})
 kv739_unity(kv739_redis)
 kv739_no_exceptions(kv739_redis)
 target_link_libraries(kv739_redis PUBLIC kv739_server kv739_collection
-  PRIVATE absl::cleanup absl::int128 absl::random_random absl::str_format OpenSSL::Crypto PkgConfig::LUA PkgConfig::SECCOMP)
+  PRIVATE absl::cleanup absl::int128 absl::random_random absl::str_format OpenSSL::Crypto PkgConfig::SECCOMP
+  -l:liblua5.1-cjson.a -l:liblua5.1-bitop.a -l:liblua5.1.a m ${CMAKE_DL_LIBS})
+# Lua is linked statically for redis/script/string_hash.cc.
+target_include_directories(kv739_redis SYSTEM PRIVATE ${LUA_INCLUDE_DIRS})
+target_link_options(kv739_redis INTERFACE LINKER:--wrap=luaS_newlstr,--undefined=__wrap_luaS_newlstr)
 
 kv739_library(kv739_main main.cc node.cc node_front_ends.cc node_identity.cc node_port.cc
   node_replication.cc node_storage.cc)

@@ -36,6 +36,14 @@ License: Apache-2.0
 License: BSD-3-clause
 ${bsd}")
   endif()
+  if(EXISTS ${top}/usr/bin/kv739d OR EXISTS ${top}/usr/sbin/kv739d)
+    file(APPEND ${doc}/copyright "
+Files: usr/*bin/kv739d
+Copyright: 2026 The kv739 authors; Lua.org, PUC-Rio; Mark Pulford; Mike Pall
+License: Expat
+Comment: The program contains Lua, Lua CJSON and Lua BitOp.
+")
+  endif()
   file(WRITE ${doc}/changelog.Debian "kv739 (${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE}) ${CPACK_KV739_CODENAME}; urgency=medium
 
   * What is new for users is in changelog.gz.

@@ -40,8 +40,8 @@ def add_waiting_jobs(client: resp.Connection, count: int) -> None:
 
 
 class Backlog(fixture.Case):
-    def start(self, servers: int = 3, settings: str = "") -> resp.Connection:
-        self.cluster.configure(servers, redis=True)
+    def start(self, settings: str = "") -> resp.Connection:
+        self.cluster.configure(3, redis=True)
         self.cluster.settings.write_text(settings)
         self.cluster.start()
         return self.connect(0)
@@ -94,7 +94,7 @@ class Backlog(fixture.Case):
         self.assertEqual(client.call("EXISTS", "key:0", f"key:{keys - 1}"), 0)
 
     def test_a_full_disk_accepts_a_script_that_only_removes(self) -> None:
-        add_waiting_jobs(self.start(1), OPTIONS.jobs)
+        add_waiting_jobs(self.start(), OPTIONS.jobs)
         self.cluster.kill(0)
         self.cluster.settings.write_text("storage.disk_reserve_bytes: 1024GiB\n")
         self.cluster.launch(0).wait_for_redis(self.cluster.redis_ports[0])
@@ -104,7 +104,7 @@ class Backlog(fixture.Case):
         self.assertEqual(client.call("EXISTS", "wait", "job:0"), 0)
 
     def test_a_limit_is_named_logged_and_counted(self) -> None:
-        client = self.start(1, "redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "
+        client = self.start("redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "
                                "script_memory_bytes: 8MiB}\n")
         (metrics,), (server,) = self.cluster.metrics_ports, self.cluster.servers.values()
         scripts = {

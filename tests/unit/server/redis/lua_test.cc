@@ -141,6 +141,16 @@ class LuaTest : public ::testing::Test {
       std::make_unique<ProcessRunner>(kPatientLimits, &stopping_);
 };
 
+TEST_F(LuaTest, LongStringsThatDifferInFewBytesAreInterned) {
+  EXPECT_EQ(Eval(R"(
+    local start, seen = ('x'):rep(64), {}
+    local function name(n) return start .. ('%06d'):format(n):gsub('.', '%0__') end
+    for n = 1, 30000 do seen[name(n)] = n end
+    for n = 1, 30000 do assert(seen[cjson.decode(cjson.encode(name(n)))] == n) end
+    return 1)"),
+            ":1\r\n");
+}
+
 TEST_F(LuaTest, ConvertsValuesToResp2) {
   ExpectReplies({
       {"", "$-1"},
