@@ -9,13 +9,15 @@ Each page runs top to bottom in one bash, in an empty directory, against a new c
 config/local.conf. The cluster has a private network, so the documented ports are always free.
 kv739 is on PATH, KV739_CONFIG is set, and pkg-config and Python find the client library.
 A page with the line "<!-- cluster: single -->" gets `kv739d --single` instead, and no KV739_CONFIG.
+A page with the line "<!-- directory: checkout -->" finds config/ and build/release in its
+directory, as after `./run up`, and must set the variables that it needs itself.
 
 - Every command of a ```sh block must succeed.
 - A ```console block has commands after "$ ", each followed by its output (stdout and stderr).
   "..." stands for any text within a line or, on a line of its own, for any lines. Numbers,
   sizes, hexadecimal IDs and spacing may differ, but not exit statuses ("echo $?") or HTTP status
   lines. A command with no text under it must succeed, unless the next command reads "$?".
-- A ```python block after the line "`NAME.py`:" is saved as that file, for later commands to run.
+- A block after the line "`NAME.py`:" or "`NAME.c`:" is saved as that file, for later commands.
 - A block after the line "<!-- not run: REASON -->" is skipped.
 
 The exit status is 0 if all pages pass, 1 if one fails, and 77 if there is no private network.
@@ -41,10 +43,11 @@ from fixture import ROOT, TIMEOUT_S
 CLUSTER_FILE = ROOT / "config/local.conf"
 PAGES = ("README.md", "docs/start/*.md", "docs/guides/*.md")
 SINGLE = "<!-- cluster: single -->"
+CHECKOUT = "<!-- directory: checkout -->"
 
 BLOCK = re.compile(r"^( *)```(\S*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 NOT_RUN = re.compile(r"<!-- not run: \S[^\n]*-->\s*\Z")
-FILE_NAME = re.compile(r"^`(\w+\.py)`:\s*\Z", re.MULTILINE)
+FILE_NAME = re.compile(r"^`(\w+\.(?:py|c))`:\s*\Z", re.MULTILINE)
 NUMBER = re.compile(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:e[-+]\d+)?(?: (?:[KMG]i)?B\b)?")
 
 
@@ -113,7 +116,7 @@ def parse_page(text: str) -> list[Step]:
             steps += parse_transcript(line, body)
         elif block[2] in ("sh", "bash", "shell"):
             steps.append(Step(line, body.rstrip(), is_script=True))
-        elif block[2] == "python" and (name := FILE_NAME.search(text, 0, block.start())):
+        elif block[2] in ("python", "c") and (name := FILE_NAME.search(text, 0, block.start())):
             steps.append(Step(line, f"printf %s {shlex.quote(body)} >{name[1]}", is_script=True))
     return steps
 
@@ -167,7 +170,6 @@ def shell_script(steps: list[Step], scratch: Path, report: int) -> str:
 
 
 def run_steps(steps: list[Step], scratch: Path, environment: dict[str, str]) -> Iterator[Result]:
-    (scratch / "page").mkdir()
     reader, writer = os.pipe()
     (scratch / "page.sh").write_text(shell_script(steps, scratch, writer))
     shell = subprocess.Popen(["bash", scratch / "page.sh"], cwd=scratch / "page", env=environment,
@@ -189,20 +191,33 @@ def run_steps(steps: list[Step], scratch: Path, environment: dict[str, str]) -> 
         shell.wait()
 
 
+def imitate_checkout(directory: Path, build: Path, environment: dict[str, str]) -> dict[str, str]:
+    """Returns the environment of a reader, who has set none of the fixture's variables."""
+    (directory / "config").symlink_to(ROOT / "config")
+    (directory / "build").mkdir()
+    (directory / "build/release").symlink_to(build.resolve())
+    kept = ("HOME", "LC_ALL", "KV739_RUN_DIR")
+    return {"PATH": os.environ["PATH"]} | {name: environment[name] for name in kept}
+
+
 def run_page(steps: list[Step], options: argparse.Namespace,
-             single: bool) -> Iterator[tuple[Step, Result]]:
+             text: str) -> Iterator[tuple[Step, Result]]:
     fixture.enter_private_network(required=True)
     with fixture.Cluster(options.build, options.programs) as cluster:
         # On a terminal, curl shows no progress meter beside a response.
         (cluster.home / ".curlrc").write_text("no-progress-meter\n")
-        if single:
+        if SINGLE in text:
             cluster.start_supervised("--single")
         else:
             cluster.config = CLUSTER_FILE
             cluster.environment["KV739_CONFIG"] = str(CLUSTER_FILE)
             cluster.settings.write_text("redis.enabled: true\n")  # as in ./run up
             cluster.start_supervised()
-        for index, result in enumerate(run_steps(steps, cluster.home, cluster.environment)):
+        (cluster.home / "page").mkdir()
+        environment = cluster.environment
+        if CHECKOUT in text:
+            environment = imitate_checkout(cluster.home / "page", options.build, environment)
+        for index, result in enumerate(run_steps(steps, cluster.home, environment)):
             yield steps[index], result
 
 
@@ -213,7 +228,7 @@ def check_page(page: Path, options: argparse.Namespace) -> bool:
     try:
         text = page.read_text()
         steps = parse_page(text)
-        for step, result in run_page(steps, options, SINGLE in text) if steps else ():
+        for step, result in run_page(steps, options, text) if steps else ():
             if options.print:
                 print(f"# {name}:{step.line}\n$ {step.command}\n{result.output}".rstrip())
             elif problem := judge(step, result):

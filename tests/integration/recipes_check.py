@@ -90,6 +90,18 @@ class RecipesCheck(unittest.TestCase):
         self.assertEqual(result.returncode, 0)
         self.assertIn("$ echo new\nnew\n", result.stdout)
 
+    def test_a_checkout_has_its_files_and_no_variables(self) -> None:
+        result = run(f"{recipes.CHECKOUT}\n```sh\ntest -f config/local.conf -a -d build/release\n"
+                     'test -z "$KV739_CONFIG$PKG_CONFIG_PATH$LD_LIBRARY_PATH"\n```\n')
+        self.assertEqual(result.returncode, 0, result.stdout)
+
+    def test_the_readme_runs_each_example(self) -> None:
+        text = (fixture.ROOT / "README.md").read_text()
+        commands = "\n".join(step.command for step in recipes.parse_page(text))
+        for part in ("config/local.conf", "kv739_init", "kv739_put", "kv739_get", "kv739_die",
+                     "kv739_start", "./example", "python3 jobs.py", "localhost:9090/metrics"):
+            self.assertIn(part, commands)
+
     def test_what_may_differ(self) -> None:
         for expected, actual, same in [
             ("version 12,  0.5 s", "version 3456, 10 s\n\n", True),

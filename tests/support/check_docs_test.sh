@@ -8,7 +8,7 @@ tree=$(mktemp -d)
 trap 'rm -rf "$tree"' EXIT
 for part in "$root"/*; do
   case $(basename "$part") in
-    config | docs | README.md | build | .local) ;;
+    config | docs | *.md | build | .local) ;;
     *) ln -s "$part" "$tree" ;;
   esac
 done
