@@ -27,7 +27,7 @@ if(KV739_BUILD_BENCHMARKS)
   add_subdirectory(benchmark)
 endif()
 
-# Includes follow the table in design.md, and the check notices when they do not.
+# Includes follow support/includes.txt, and the check notices when they do not.
 add_test(NAME include_direction
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/check_includes.sh ${PROJECT_SOURCE_DIR})
 add_test(NAME include_direction_check

@@ -1,5 +1,5 @@
-// One server's account of its disk space (docs/internals/design.md, "Disk
-// space"). All thresholds of admission are here.
+// One server's account of its disk space (docs/internals/resources.md,
+// "Disk space"). All thresholds of admission are here.
 //
 // The *room* is the free space plus the ballast, minus the debts: unflushed
 // writes, and what snapshots have yet to write. The output of a running
