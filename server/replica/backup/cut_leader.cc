@@ -176,7 +176,7 @@ void CutLeader::CutAlone(Operation request, const kv::CutRound& round) {
           if (!result.ok()) {
             return FailBackupRequest(context_, request, std::move(result));
           }
-          ReplyToBackup(context_, request, {.cut = Describe(context_.now())});
+          ReplyAlone(request, Describe(context_.now()));
         });
   }
   const absl::StatusOr<raft::LogPosition> at =
@@ -190,12 +190,26 @@ void CutLeader::CutAlone(Operation request, const kv::CutRound& round) {
   alone_.push_back({*at, std::move(request)});
 }
 
+// Even a group that has all slots finishes a large transaction in parts.
+void CutLeader::ReplyAlone(Operation& request, kv::GroupCut cut) {
+  const kv::OpenTransactions& open = context_.machine().transactions();
+  const auto is_decided = [&open](const auto& part) {
+    return open.FindDecision(part.second->id.whole()) != nullptr;
+  };
+  if (absl::c_any_of(open.prepared(), is_decided) &&
+      !KV739_PLANTED(X8_cut_between_pieces)) {
+    return ReplyToBackup(context_, request,
+                         {"it is finishing a large transaction"});
+  }
+  ReplyToBackup(context_, request, {.cut = std::move(cut)});
+}
+
 void CutLeader::OnCountApplied(const kv::CountKeys& entry) {
   std::erase_if(alone_, [&](Alone& waiting) {
     if (waiting.at != context_.machine().applied()) return false;
     kv::GroupCut cut = Describe(entry.now);
     cut.counted_at = waiting.at;
-    ReplyToBackup(context_, waiting.request, {.cut = std::move(cut)});
+    ReplyAlone(waiting.request, std::move(cut));
     return true;
   });
 }

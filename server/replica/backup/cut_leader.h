@@ -50,6 +50,7 @@ class CutLeader {
   void Read(Operation request, const kv::CutRound& round);
   void Resume(Operation request, const kv::CutRound& round);
   void CutAlone(Operation request, const kv::CutRound& round);
+  void ReplyAlone(Operation& request, kv::GroupCut cut);
 
   uint32_t MillisToWait() const;
   bool IsUnbroken(const kv::CutRound& round) const;
