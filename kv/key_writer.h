@@ -111,7 +111,7 @@ class KeyWriter {
     return slots_ == nullptr || slots_->served[item.slot()];
   }
   absl::Status Read(Item* item) { return pending_.Read(engine_, item); }
-  void Spill(Item* item) const { pending_.Spill(batch_, item); }
+  void Spill(Item* item) { pending_.Spill(batch_, item); }
   // The item was read.
   bool IsDue(const Item& item) const {
     return item.stored().expiry != 0 && item.stored().IsDue(ClockOf(item));

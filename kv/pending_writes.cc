@@ -26,6 +26,19 @@ void PendingWrites::Item::Unload() {
   Release();
 }
 
+const BufferRecord* PendingWrites::Item::sealed() const {
+  const BufferRecord* record = borrowed_.record();
+  if (record == nullptr || !record->sealed()) return nullptr;
+  return record->value().data() == value_.bytes.data() ? record : nullptr;
+}
+
+bool PendingWrites::Item::Unseal() {
+  if (sealed() == nullptr) return false;
+  borrowed_.Pin(RecordRef::Unsealed(*sealed()));
+  value_.bytes = borrowed_.bytes();
+  return true;
+}
+
 Slot PendingWrites::Item::slot() const {
   uint32_t slot = 0;
   absl::string_view key;
@@ -87,6 +100,8 @@ void PendingWrites::ReadTogether(const Engine& engine) {
 
 absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
   if (item->known_) {
+    if (spilled_) [[unlikely]]
+      item->Unseal();
     read_bytes_ += item->value().size();
     return absl::OkStatus();
   }
@@ -101,10 +116,11 @@ absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
   return absl::OkStatus();
 }
 
-void PendingWrites::Spill(Batch* batch, Item* item) const {
+void PendingWrites::Spill(Batch* batch, Item* item) {
   if (item->value().size() < kLargeValueBytes) return;
   RecordRef spilled = batch->Spill(item->value(), read_bytes_);
   if (!spilled) return;
+  spilled_ = true;
   StoredValue value = item->value_;
   value.bytes = spilled->value();
   item->Release();
@@ -131,6 +147,8 @@ void PendingWrites::WriteTo(Batch* batch) {
     Item& item = items_[n];
     if (!item.changed_) continue;
     if (item.found_) {
+      if (spilled_) [[unlikely]]
+        item.Unseal();
       EncodeValueHeader(item.data_key_, item.value_, &header_buffer_);
       batch->PutParts(item.data_key(), header_buffer_, item.value_.bytes);
       item.Release();
@@ -145,6 +163,7 @@ void PendingWrites::Clear() {
   for (size_t n = 0; n < used_; ++n) items_[n].Reset();
   if (items_.size() > kItemsKept) items_.resize(kItemsKept);
   used_ = looked_at_ = read_bytes_ = 0;
+  spilled_ = false;
 }
 
 }  // namespace kv739::kv

@@ -56,6 +56,10 @@ class PendingWrites {
     }
     // Frees a large value that is unchanged. It must then be read again.
     void Unload();
+    // After Spill(), the bytes of the value may be sealed in this record, until
+    // Unseal() or Read(). Otherwise null.
+    const BufferRecord* sealed() const;
+    bool Unseal();  // false if the value was not sealed
 
    private:
     friend class PendingWrites;
@@ -92,7 +96,7 @@ class PendingWrites {
   // Reads the item unless it is known. DATA_LOSS for a record that is none.
   absl::Status Read(const Engine& engine, Item* item);
   // For an entry that needs many values at once; see Batch::Spill().
-  void Spill(Batch* batch, Item* item) const;
+  void Spill(Batch* batch, Item* item);
   // Adds the records of all keys that were changed, in the order in which
   // they were first named. It frees their values, so only Clear() may follow.
   void WriteTo(Batch* batch);
@@ -137,6 +141,7 @@ class PendingWrites {
   size_t used_ = 0;         // of items_
   size_t looked_at_ = 0;    // of those, by ReadTogether()
   size_t read_bytes_ = 0;
+  bool spilled_ = false;  // some item may be sealed
   absl::flat_hash_set<Item*, Hash, Equal> by_key_;
   std::string key_buffer_;
   std::string header_buffer_;

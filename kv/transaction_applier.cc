@@ -33,8 +33,10 @@ absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
     if (!status.ok()) return status;
     bytes += item->value().size();
     if (bytes > kMaxTransactionDataBytes) return Loaded::kTooMuchData;
-    keys_.Spill(item);
-    if (!keys_.IsDue(*item)) continue;
+    if (!keys_.IsDue(*item)) {
+      keys_.Spill(item);
+      continue;
+    }
     // An open transaction has seen the key, so it cannot expire yet.
     if (open_.intents().Blocks({item->key(), true})) {
       KV739_PROBE(kv_intent_delays_an_expiry);
@@ -47,7 +49,12 @@ absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
 
 KeyState TransactionApplier::StateOf(absl::string_view key) {
   const KeyWriter::Item& item = *keys_.pending().Name(key);
-  return {item.stored(), keys_.ClockOf(item)};
+  KeyState state{item.stored(), keys_.ClockOf(item)};
+  if (const BufferRecord* sealed = item.sealed()) {
+    unsealed_ = RecordRef::Unsealed(*sealed);
+    state.value.bytes = unsealed_->value();
+  }
+  return state;
 }
 
 void TransactionApplier::Write(const std::vector<Step>& steps,
@@ -56,19 +63,21 @@ void TransactionApplier::Write(const std::vector<Step>& steps,
   for (const Step& step : steps) {
     if (!step.IsWrite()) continue;
     KeyWriter::Item* const item = keys_.pending().Name(step.key);
+    const bool was_sealed = item->Unseal();
     Mutation mutation =
         Mutate(step.action, step.options, step.value, item->stored());
     const Version serial = keys_.TakeVersions(stamp_);
     const Version version = versions == 0 ? serial : versions++;
     if (mutation.effect == Mutation::Effect::kNone ||
         mutation.effect == Mutation::Effect::kReject) {
+      if (was_sealed) keys_.Spill(item);
       continue;
     }
     keys_.Store(item, /*read=*/true,
                 {step.action, step.options, step.value, serial, version,
                  keys_.feed().size().last_event != events_before},
                 std::move(mutation));
-    if (step.action == Action::kAppend) keys_.Spill(item);
+    if (step.action == Action::kAppend || was_sealed) keys_.Spill(item);
   }
 }
 

@@ -56,6 +56,7 @@ class TransactionApplier {
   const Version stamp_;
   ApplyResult& result_;
   bool succeeded_ = false;
+  RecordRef unsealed_;  // has the value that StateOf() last returned
 };
 
 }  // namespace kv739::kv

@@ -2,6 +2,7 @@
 // host.
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -18,6 +19,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/synchronization/mutex.h"
+#include "kv/base/log_privacy.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
@@ -28,6 +30,7 @@
 #include "server/config/settings.h"
 #include "server/console_url.h"
 #include "server/join/data_directory.h"
+#include "server/join/encryption.h"
 #include "server/log/logging.h"
 #include "server/log/standard_streams.h"
 #include "server/node.h"
@@ -162,6 +165,15 @@ int RunNode(const CommandLine& line, const Configuration& found,
   if (absl::Status s = StartLogging(log); !s.ok()) {
     return Complain(s, kExitUsage);
   }
+  const absl::StatusOr<kv::Keyring> keys = ReadKeyring(settings, data);
+  if (!keys.ok()) return Complain(keys.status(), kExitUsage);
+  if (!keys->empty()) {
+    // No core dumps. The limit binds child processes, but not a piped dump.
+    const rlimit none = {0, 0};
+    ::setrlimit(RLIMIT_CORE, &none);
+    ::prctl(PR_SET_DUMPABLE, 0);
+    kv::keys_hidden_from_logs = true;
+  }
   constexpr uint64_t kFewFiles = 4096;
   if (const OpenFiles files = RaiseOpenFiles(); files.limit < kFewFiles) {
     LogWarn(EventType::kServer, "the open file limit is only ", files.limit,
@@ -186,6 +198,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   config.membership.cluster = *found.cluster;
   config.membership.listen = *found.self;
   config.membership.data_dir = data;
+  config.membership.keys = *keys;
   config.membership.join = line.join;
   config.membership.new_cluster = line.new_cluster;
   config.membership.metrics_port = line.metrics_port;

@@ -68,9 +68,14 @@ absl::Status NodeReplication::Listen() {
     std::vector<std::string> notices = identity_->security()->Read().notices;
     std::string tokens = TokenExpiryNotice(*maps_.Get(), absl::Now());
     if (!tokens.empty()) notices.push_back(std::move(tokens));
+    if (settings_.encryption_accept_plaintext) {
+      notices.emplace_back(
+          "encryption.accept_plaintext is set; remove it after the conversion");
+    }
     return notices;
   };
   options.resources = [this] { return storage_->ReadResources(); };
+  options.encryption = [this] { return directory_->encryption(); };
   options.ready = [this] {
     return readiness_.Poll(readiness_sources_, MonotonicTime()).empty();
   };

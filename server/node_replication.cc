@@ -65,8 +65,8 @@ NodeReplication::NodeReplication(const NodeConfig& config,
 
 void NodeReplication::KeepMaps() {
   background_ = std::make_unique<BackgroundThread>();
-  map_saver_ = std::make_unique<MapSaver>(directory_->map_path(), &maps_,
-                                          background_.get(), 0);
+  map_saver_ = std::make_unique<MapSaver>(
+      directory_->map_path(), &maps_, background_.get(), 0, directory_->keys());
   maps_.Listen([this] {
     map_saver_->OnNewMap();
     KeepLevel();
@@ -118,14 +118,16 @@ absl::Status NodeReplication::StartHost() {
   logged_map_ = maps_.Get();
   parts.look_after = [this] { LookAfter(); };
   const std::string barrier_path = config_.membership.data_dir + "/recovery";
-  const auto barrier =
-      ReadWholeFile(barrier_path, kv::kMaxRecoveryMessageBytes);
+  const auto barrier = ReadDataFile(barrier_path, kv::kMaxRecoveryMessageBytes,
+                                    directory_->keys());
   if (!barrier.ok() && !absl::IsNotFound(barrier.status())) {
     return barrier.status();
   }
   parts.recovery_barrier = barrier.value_or("");
-  parts.save_recovery_barrier = [barrier_path](const std::string& content) {
-    return WriteFileDurably(barrier_path, content);
+  parts.save_recovery_barrier = [this,
+                                 barrier_path](const std::string& content) {
+    return WriteFileDurably(barrier_path,
+                            kv::EncryptFile(directory_->keys(), content));
   };
   parts.processor_nanos = ProcessorNanos;
   parts.random = &random_;

@@ -35,8 +35,9 @@ absl::Status NodeStorage::Start() {
       },
       nullptr, disk_->log());
   reclaimer_ = std::make_unique<SpaceReclaimer>(SpaceReclaimer::Parts{
-      opened_.engine.get(), disk_.get(),
-      [this](bool trimming) { wal_thread_->SetTrimming(trimming); }});
+      opened_.engine.get(), disk_.get(), [this](bool trimming) {
+        wal_thread_->SetTrimming(trimming || wal_stats().converting);
+      }});
   resources_ = std::make_unique<ResourceMonitor>(ResourceMonitor::Parts{
       directory->db_path(), config_.memory.bytes,
       [this] { return disk_->free_bytes(); },
@@ -45,6 +46,7 @@ absl::Status NodeStorage::Start() {
         return reclaimer_->store_bytes() +
                (wal.segments + wal.spares) * config_.settings.wal_segment_bytes;
       }});
+  directory->FollowConversion();
   return absl::OkStatus();
 }
 
@@ -74,6 +76,7 @@ void NodeStorage::LookAfter() const {
   }
   RestartIfOutOfSpace(opened_.engine->background_error());
   resources_->LookAtDisk();
+  identity_->directory()->FollowConversion();
 }
 
 // Writes wait for space. They fail only at a stop, or on a file system that
@@ -89,6 +92,7 @@ void NodeStorage::ReadCondition(Condition* condition) const {
                        resources_->disk_total_bytes()};
   }
   condition->store = opened_.engine->background_error();
+  condition->encryption = identity_->directory()->encryption();
   condition->store_bytes = reclaimer_->store_bytes();
   condition->reclaimed_bytes = reclaimer_->reclaimed_bytes();
   const SyncMonitor::Snapshot syncs = sync_monitor_.Read();

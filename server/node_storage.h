@@ -29,7 +29,7 @@ class NodeStorage {
   absl::Status Start();
   // Sets the parts that concern the disk, and hands over the replicas.
   std::vector<HostedReplica> Equip(HostParts* parts);
-  // Reacts to a full disk. The host calls it periodically.
+  // Reacts to a full disk, and follows a conversion. Called periodically.
   void LookAfter() const;
   // Sets the fields that concern the disk.
   void ReadCondition(Condition* condition) const;

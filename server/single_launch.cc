@@ -16,6 +16,7 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/join/data_directory.h"
+#include "server/join/encryption.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
@@ -36,7 +37,10 @@ std::string MembersRoot(const std::string& data) {
 }
 
 // The servers that were added on this host and have not left.
-std::vector<kv::Address> AddedServers(const std::string& root) {
+std::vector<kv::Address> AddedServers(const std::string& root,
+                                      const Settings& settings) {
+  // A server reports itself if its keys cannot be read.
+  const kv::Keyring keys = ReadKeyring(settings, root).value_or(kv::Keyring());
   std::vector<kv::Address> servers;
   std::error_code error;
   for (std::filesystem::directory_iterator it(root, error), end;
@@ -52,7 +56,7 @@ std::vector<kv::Address> AddedServers(const std::string& root) {
     }
     const auto address = kv::Address::Parse(identity->address);
     if (!address.ok() || DataDirectoryBelow(root, *address) != path) continue;
-    const auto map = ReadMapFile(DataDirectory::MapPath(path));
+    const auto map = ReadMapFile(DataDirectory::MapPath(path), keys);
     // Its `member add` failed, so it must not join unasked.
     if (map.ok() && *map == nullptr) continue;
     const kv::NodeInfo* node =
@@ -73,7 +77,7 @@ SupervisedServer MakeAddedServer(const kv::Address& address,
                                  const Configuration& found) {
   const std::string root = MembersRoot(found.data.text);
   std::string peers = found.self->ToString();
-  for (const kv::Address& other : AddedServers(root)) {
+  for (const kv::Address& other : AddedServers(root, found.settings)) {
     if (other == address || other == *found.self) continue;
     absl::StrAppend(&peers, ",", other.ToString());
   }
@@ -163,7 +167,8 @@ SupervisorConfig SingleSupervisor(std::vector<std::string> command,
   command.insert(command.begin() + 1, "--no-supervisor");
   config.servers.push_back(
       {found.self->ToString(), std::move(command), found.data.text});
-  for (const kv::Address& added : AddedServers(MembersRoot(found.data.text))) {
+  for (const kv::Address& added :
+       AddedServers(MembersRoot(found.data.text), found.settings)) {
     if (added != *found.self) config.servers.push_back(config.make(added));
   }
   // The name under which a client that knows only this address looks for it.
@@ -187,7 +192,7 @@ absl::Status PrepareSingle(const CommandLine& line, NodeConfig* config) {
   }
   if (!DataDirectory::HasIdentity(membership.data_dir).value_or(true)) {
     const std::vector<kv::Address> added =
-        AddedServers(MembersRoot(membership.data_dir));
+        AddedServers(MembersRoot(membership.data_dir), config->settings);
     if (!added.empty()) {
       JoinAddedServers(added, &membership);
       return absl::OkStatus();

@@ -15,5 +15,5 @@ file(GLOB storage_sources CONFIGURE_DEPENDS storages/*.cc)
 kv739_library(kv739_backup_storages ${storage_sources})
 kv739_unity(kv739_backup_storages)
 kv739_seldom(kv739_backup_storages ONCE)
-target_link_libraries(kv739_backup_storages PUBLIC absl::status absl::statusor absl::strings
+target_link_libraries(kv739_backup_storages PUBLIC kv739_ring absl::status absl::statusor absl::strings
   PRIVATE absl::str_format Boost::headers OpenSSL::Crypto PkgConfig::CURL)

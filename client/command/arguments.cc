@@ -129,7 +129,7 @@ void AddAllVerbs(Command* app, bool in_shell) {
           {AddStatus, AddTop, AddEvents, AddSlow, AddRing, AddCheck, AddPing});
   section("Membership", {AddServer, AddMember, AddGroup, AddLeader, AddMove,
                          AddRebalance, AddRecover});
-  section("Security", {AddCert, AddToken});
+  section("Security", {AddCert, AddToken, AddEncryption});
   section("Namespaces", {AddNamespace});
   section("Backups", {AddBackup, AddRestore});
   section("Tools", {AddExport, AddImport, AddCompact, AddBench});

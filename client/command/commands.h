@@ -17,6 +17,7 @@ void AddCheck(Command* app);
 void AddCompact(Command* app);
 void AddDemo(Command* app);
 void AddElect(Command* app);
+void AddEncryption(Command* app);
 void AddEvents(Command* app);
 void AddExport(Command* app);
 void AddGroup(Command* app);

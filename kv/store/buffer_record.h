@@ -24,7 +24,11 @@ class BufferRecord {
 
   absl::string_view key() const { return {bytes(), key_size_}; }
   absl::string_view value() const { return {bytes() + key_size_, value_size_}; }
-  bool deleted() const { return deleted_; }
+  bool deleted() const { return state_ == State::kDeleted; }
+  // The value is encrypted in a temporary file. Of value(), only the size means
+  // anything; RecordRef::Unsealed() reads the bytes back.
+  bool sealed() const { return state_ == State::kSealed; }
+  bool plain() const { return state_ == State::kPlain; }  // neither of these
   uint64_t hash() const { return hash_; }
   uint64_t cost() const { return kOverhead + key_size_ + value_size_; }
 
@@ -56,16 +60,19 @@ class BufferRecord {
 
  private:
   friend class RecordRef;
+  enum class State : uint8_t { kPlain, kDeleted, kSealed };
+
   BufferRecord(uint64_t hash, uint32_t key_size, uint32_t value_size,
                bool deleted)
-      : deleted_(deleted),
+      : state_(deleted ? State::kDeleted : State::kPlain),
         hash_(hash),
         key_size_(key_size),
         value_size_(value_size) {}
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
-  size_t block_size() const { return sizeof *this + key_size_ + value_size_; }
+  size_t frames_at() const;
+  size_t block_size() const;
 
-  const bool deleted_;
+  State state_;
   bool mapped_ = false;
   const uint64_t hash_;
   const uint32_t key_size_;
@@ -96,8 +103,12 @@ class RecordRef {
   }
 
   // Moves a new record to a mapped file without a name, whose pages the kernel
-  // can evict. If that fails, the record stays in memory.
-  static RecordRef Spill(const std::string& directory, RecordRef record);
+  // can evict. If that fails, the record stays in memory. With `seal`, the file
+  // has only the value, encrypted under a random key that stays in memory.
+  static RecordRef Spill(const std::string& directory, RecordRef record,
+                         bool seal);
+  // A copy in memory of a sealed record.
+  static RecordRef Unsealed(const BufferRecord& record);
 
   static RecordRef Share(const BufferRecord* record) {
     auto* shared = const_cast<BufferRecord*>(record);

@@ -63,7 +63,9 @@ void BufferTable::ApplySome(absl::Span<const Change> changes) {
     } else {
       // A batch that is applied again: a record is in the table once.
       const BufferRecord& old = *change.record.get();
-      Put(RecordRef::Make(old.hash(), old.key(), old.value(), old.deleted()));
+      Put(old.sealed() ? RecordRef::Unsealed(old)
+                       : RecordRef::Make(old.hash(), old.key(), old.value(),
+                                         old.deleted()));
     }
   }
 }

@@ -125,7 +125,8 @@ class BufferBatch : public Batch {
         space_to_leave + cost) {
       return false;
     }
-    *record = RecordRef::Spill(options_.spill_directory, std::move(*record));
+    *record = RecordRef::Spill(options_.spill_directory, std::move(*record),
+                               options_.encrypts_spills);
     spilled_bytes_ += cost;
     options_.space->Measure();
     return true;
@@ -189,12 +190,21 @@ void WriteTo(const Generations& generations, Batch* batch) {
       }
     }
     if (deleted.Covers(next->key(), next->stamp())) continue;
-    if (next->deleted()) {
+    if (next->plain()) {
+      batch->Put(next->key(), next->value());
+    } else if (next->deleted()) {
       batch->Delete(next->key());
     } else {
-      batch->Put(next->key(), next->value());
+      batch->Put(next->key(), RecordRef::Unsealed(*next)->value());
     }
   }
+}
+
+// False if the record is none or a deletion. Unseals it.
+bool MakeReadable(RecordRef& record) {
+  if (!record || record->plain()) return static_cast<bool>(record);
+  if (record->sealed()) record = RecordRef::Unsealed(*record.get());
+  return record->plain();
 }
 
 class BufferedEngine : public Engine {
@@ -264,7 +274,7 @@ class BufferedEngine : public Engine {
     CountReads(1);
     const BufferTable::Where where = table_.Find(hashed, &record);
     if (where == BufferTable::Where::kBelow) return cache_.Get(hashed, value);
-    if (!record || record->deleted()) return false;
+    if (!MakeReadable(record)) return false;
     value->assign(record->value().data(), record->value().size());
     return true;
   }
@@ -277,7 +287,7 @@ class BufferedEngine : public Engine {
     if (where == BufferTable::Where::kBelow) {
       return cache_.Get(key, value->copy());
     }
-    if (!record || record->deleted()) return false;
+    if (!MakeReadable(record)) return false;
     value->Pin(std::move(record));
     return true;
   }
@@ -342,6 +352,7 @@ class BufferedEngine : public Engine {
   }
   absl::Status Compact() override { return below_->Compact(); }
   void StopCompacting() override { below_->StopCompacting(); }
+  bool HasPendingTables() const override { return below_->HasPendingTables(); }
   void DeleteObsoleteFiles() override { below_->DeleteObsoleteFiles(); }
 
   // Of an ingestion below. The range is there alone by then.
@@ -379,7 +390,7 @@ class BufferedEngine : public Engine {
         continue;
       }
       read.done = true;
-      read.found = record && !record->deleted();
+      read.found = MakeReadable(record);
       if (read.found) read.value->Pin(std::move(record));
     }
     if (count > 0) cache_.ReadTogether({below.data(), count}, disk);

@@ -9,6 +9,13 @@
 namespace kv739::kv {
 namespace {
 
+// A sealed record is read into `copy`, once for each key of a view.
+absl::string_view ValueOf(const BufferRecord& record, RecordRef& copy) {
+  if (!record.sealed()) return record.value();
+  if (!copy || copy->key() != record.key()) copy = RecordRef::Unsealed(record);
+  return copy->value();
+}
+
 using Records = BufferGeneration::Sequence;
 
 Records::const_iterator LowerBound(Records::const_iterator first,
@@ -87,7 +94,7 @@ class BufferedView::MergingCursor : public Cursor {
   bool Valid() const override { return valid_; }
   absl::string_view key() const override { return key_; }
   absl::string_view value() const override {
-    return record_ != nullptr ? record_->value() : below_->value();
+    return record_ != nullptr ? ValueOf(*record_, copy_) : below_->value();
   }
   absl::Status status() const override { return below_->status(); }
 
@@ -161,6 +168,7 @@ class BufferedView::MergingCursor : public Cursor {
   std::string from_;                      // no key lies between it and key_
   DeletedRanges::Span deletion_;          // that key_ is in
   const BufferRecord* record_ = nullptr;  // null: below_ has it
+  mutable RecordRef copy_;
 };
 
 // The same in descending order. It passes the keys of a deleted range one by
@@ -194,7 +202,7 @@ class BufferedView::ReverseCursor : public Cursor {
   bool Valid() const override { return valid_; }
   absl::string_view key() const override { return key_; }
   absl::string_view value() const override {
-    return record_ != nullptr ? record_->value() : below_->value();
+    return record_ != nullptr ? ValueOf(*record_, copy_) : below_->value();
   }
   absl::Status status() const override { return below_->status(); }
 
@@ -244,6 +252,7 @@ class BufferedView::ReverseCursor : public Cursor {
   bool valid_ = false;
   absl::string_view key_;
   const BufferRecord* record_ = nullptr;  // null: below_ has it
+  mutable RecordRef copy_;
 };
 
 BufferedView::BufferedView(std::vector<BufferTable::Frozen> frozen,
@@ -270,7 +279,8 @@ absl::StatusOr<bool> BufferedView::Get(absl::string_view key,
     const auto it = LowerBound(records.begin(), records.end(), key);
     if (it == records.end() || (*it)->key() != key) continue;
     if ((*it)->deleted() || (*it)->stamp() < deleted) return false;
-    value->assign((*it)->value().data(), (*it)->value().size());
+    RecordRef copy;
+    value->assign(ValueOf(**it, copy).data(), (*it)->value().size());
     return true;
   }
   if (deleted != 0) return false;

@@ -17,6 +17,8 @@
 #include <cstdint>
 #include <functional>
 #include <mutex>
+#include <set>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -141,6 +143,16 @@ class CompactionRoom {
     return true;
   }
 
+  // Tables that lack the current master key, by names such as "/000007.sst".
+  void AddPending(std::string name) {
+    const std::lock_guard lock(mutex_);
+    pending_.insert(std::move(name));
+  }
+  bool IsPending(const std::string& name) {
+    const std::lock_guard lock(mutex_);
+    return pending_.contains(name);
+  }
+
   // After the store is closed, so that no job outlives the ledger.
   void AwaitJobs() {
     std::unique_lock lock(mutex_);
@@ -164,6 +176,7 @@ class CompactionRoom {
   std::condition_variable ended_;
   int jobs_ = 0;  // started, and not ended
   bool held_ = false;
+  std::set<std::string> pending_;
   std::vector<std::function<void()>> held_jobs_;
   bool tried_ = false;       // the one under way has begun to write
   uint64_t began_with_ = 0;  // so much was free then

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "kv/store/encryption.h"
 #include "kv/store/pinnable_value.h"
 #include "kv/store/space_ledger.h"
 
@@ -56,7 +57,8 @@ class Batch {
   virtual uint64_t bytes() const = 0;
 
   // For a caller that holds `held` bytes of values while it fills the batch: a
-  // copy of `value` that uses no memory, or none if it must keep the value.
+  // copy of `value` that uses no memory, or none if it must keep the value. The
+  // copy may be sealed.
   virtual RecordRef Spill(absl::string_view /*value*/, size_t /*held*/) {
     return {};
   }
@@ -237,6 +239,8 @@ class Engine {
   virtual absl::Status Compact() { return absl::OkStatus(); }
   // Makes a running Compact() and all later ones return CANCELLED soon.
   virtual void StopCompacting() {}
+  // Some live files lack the current master key. Compact() converts them.
+  virtual bool HasPendingTables() const { return false; }
   // Deletes files that a compaction replaced while a read was using them. Call
   // it regularly, from one thread. Cheap unless a compaction has ended.
   virtual void DeleteObsoleteFiles() {}
@@ -269,6 +273,7 @@ struct EngineOptions {
   // For little memory. A cursor or compaction holds a block of each new file,
   // which may be a large value. So there are fewer of those and more levels.
   bool low_memory = false;
+  Keyring keys = {};
 };
 
 // RocksDB in `dir`, created when it is not there; RocksDB's own log is off,
@@ -299,6 +304,7 @@ struct BufferOptions {
   // Beyond this size, a batch keeps its large values in temporary files.
   uint64_t spill_bytes = UINT64_MAX;
   std::string spill_directory = {};
+  bool encrypts_spills = false;
   SpaceLedger* space = SpaceLedger::Unlimited();  // outlives the engine
 };
 

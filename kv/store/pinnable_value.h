@@ -27,6 +27,7 @@ class PinnableValue {
     return pinned_ != nullptr ? pinned_->bytes : absl::string_view(copy_);
   }
 
+  const BufferRecord* record() const { return record_.get(); }  // may be null
   void Pin(RecordRef record) { record_ = std::move(record); }
   void Pin(std::unique_ptr<Pinned> pinned) {
     record_ = RecordRef();

@@ -239,13 +239,14 @@ class StepwiseCompaction {
     }
     return step;
   }
-  // The next file of the last level that may have kept garbage for a view.
+  // The last level's next file that is pending, or may have kept garbage.
   Step PlanRewrite(Rest rest) const {
     Step step;
     step.output_level = last_level();
     for (; !rest.empty() && step.files.empty(); rest.remove_prefix(1)) {
       if (old_files_.contains(rest.front().name) &&
-          rest.front().largest_seqno != 0) {
+          (rest.front().largest_seqno != 0 ||
+           room_->IsPending(rest.front().name))) {
         step.Add(rest.front());
       }
     }

@@ -31,6 +31,7 @@
 #include "kv/store/rocks_block_policy.h"
 #include "kv/store/rocks_compaction.h"
 #include "kv/store/rocks_direct_write.h"
+#include "kv/store/rocks_encryption.h"
 #include "kv/store/rocks_errors.h"
 #include "kv/store/rocks_file_system.h"
 #include "kv/store/rocks_garbage.h"
@@ -227,6 +228,13 @@ class RocksEngine : public Engine {
   }
 
   void StopCompacting() override { room_->Stop(); }
+
+  bool HasPendingTables() const override {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    db_->GetLiveFilesMetaData(&files);
+    return std::ranges::any_of(
+        files, [&](const auto& file) { return room_->IsPending(file.name); });
+  }
 
   // If a point read is the last user of a file, RocksDB deletes it only after
   // the next flush or compaction, and an idle or full store has neither.
@@ -456,7 +464,7 @@ bool IsLocked(const rocksdb::Status& status) {
 }
 
 absl::Status OpenError(const std::string& dir, const rocksdb::Status& status) {
-  const std::string what = absl::StrCat(dir, ": ", status.ToString());
+  const std::string what = dir + ": " + WithoutKeys(status.ToString());
   if (IsLocked(status)) return absl::FailedPreconditionError(what);
   // A file that CURRENT or the manifest names is not there.
   if (status.IsCorruption() || status.IsPathNotFound()) {
@@ -473,11 +481,12 @@ absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(
   if (!status.ok()) return status;
   auto room = std::make_shared<CompactionRoom>(options.space);
   auto errors = std::make_shared<RocksErrors>(room);
+  const auto files = std::make_shared<RocksFileSystem>(
+      (options.env != nullptr ? options.env : rocksdb::Env::Default())
+          ->GetFileSystem(),
+      dir, room);
   std::unique_ptr<rocksdb::Env> env = NewSteppingEnv(
-      rocksdb::NewCompositeEnv(std::make_shared<RocksFileSystem>(
-          (options.env != nullptr ? options.env : rocksdb::Env::Default())
-              ->GetFileSystem(),
-          dir, room)),
+      rocksdb::NewCompositeEnv(WithEncryption(files, options.keys, room.get())),
       room);
   rocksdb::Options rocks = MakeOptions(dir, env.get(), options);
   rocks.listeners.push_back(errors);

@@ -22,13 +22,6 @@ using rocksdb::IOOptions;
 using rocksdb::IOStatus;
 using rocksdb::Slice;
 
-std::string BaseName(const std::string& path) {
-  return path.substr(path.rfind('/') + 1);  // npos + 1 is 0
-}
-
-bool IsManifest(const std::string& path) {
-  return absl::StartsWith(BaseName(path), "MANIFEST-");
-}
 bool IsTable(const std::string& path) { return absl::EndsWith(path, ".sst"); }
 bool IsCurrent(const std::string& path) { return BaseName(path) == "CURRENT"; }
 

@@ -11,6 +11,7 @@
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "kv/store/rocks_support.h"
 
 namespace kv739::kv {
 namespace {
@@ -54,10 +55,11 @@ void RocksLog::Logv(const char* format, va_list arguments) {
       std::vsnprintf(line + size, sizeof line - size - 1, format, arguments);
   size = std::min<int>(size + std::max(text, 0), sizeof line - 2);
   if (size > 0 && line[size - 1] != '\n') line[size++] = '\n';
+  const std::string shown = WithoutKeys({line, static_cast<size_t>(size)});
 
   const std::lock_guard lock(mutex_);
   if (!Open()) return;
-  const ssize_t written = write(fd_, line, static_cast<size_t>(size));
+  const ssize_t written = write(fd_, shown.data(), shown.size());
   if (written > 0) bytes_ += static_cast<uint64_t>(written);
   if (bytes_ >= max_bytes_) Rotate();
 }

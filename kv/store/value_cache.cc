@@ -102,7 +102,7 @@ void ValueCache::WrittenOut(const BufferGeneration& generation) {
     for (const BufferRecord* record : absl::MakeSpan(some).first(count)) {
       Shard& shard = *shards_[ShardOf(record->hash())];
       const std::lock_guard lock(shard.mutex);
-      if (record->deleted() ||
+      if (!record->plain() ||
           generation.ranges.Covers(record->key(), record->stamp())) {
         shard.ring.Erase(record->hash());
       } else {

@@ -18,6 +18,7 @@ struct KeyState {
   StoredValue value;
   Millis now = 0;  // the clock of its slot
 };
+// The bytes of a value are valid only until the next call.
 using KeyStates = absl::FunctionRef<KeyState(absl::string_view key)>;
 
 bool ComparisonsHold(const Transaction& part, KeyStates keys);

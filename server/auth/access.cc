@@ -6,6 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/log_privacy.h"
 #include "kv/request/request_keys.h"
 #include "server/auth/token_expiry.h"
 
@@ -121,6 +122,11 @@ void Access::Note(const Caller& caller, absl::string_view from,
                   const absl::Status& outcome) const {
   AuditLog* const log = log_.load();
   if (log == nullptr) return;
+  if (!outcome.ok() && kv::keys_hidden_from_logs) {
+    // "PUT /v1/kv/KEY" ends before its third slash.
+    const size_t second = what.find('/', what.find('/') + 1);
+    what = what.substr(0, what.find('/', std::min(second, what.size()) + 1));
+  }
   log->Add({caller == nullptr ? "" : absl::string_view(caller->name), from,
             what, detail, outcome});
 }

@@ -104,6 +104,14 @@ absl::StatusOr<std::string> ReadWholeFile(const std::string& path,
   return content;
 }
 
+absl::StatusOr<std::string> ReadDataFile(const std::string& path,
+                                         size_t max_bytes,
+                                         const kv::Keyring& keys) {
+  auto file =
+      ReadWholeFile(path, max_bytes + max_bytes / 100 + 2 * kv::kFrameBytes);
+  return file.ok() ? kv::DecryptFile(keys, path, *file) : file;
+}
+
 absl::Status MakeDirectories(const std::string& path) {
   std::string trimmed = path;
   while (trimmed.size() > 1 && trimmed.back() == '/') trimmed.pop_back();

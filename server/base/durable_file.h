@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/store/encryption.h"
 
 namespace kv739::server {
 
@@ -20,6 +21,10 @@ absl::Status WriteFileDurably(const std::string& path,
 // NOT_FOUND when there is none; RESOURCE_EXHAUSTED beyond `max_bytes`.
 absl::StatusOr<std::string> ReadWholeFile(const std::string& path,
                                           size_t max_bytes);
+// The same for a file that kv::EncryptFile() has made.
+absl::StatusOr<std::string> ReadDataFile(const std::string& path,
+                                         size_t max_bytes,
+                                         const kv::Keyring& keys);
 // Makes what was created, renamed or removed in it durable.
 absl::Status SyncDirectory(const std::string& path);
 // Makes a directory and those above it, durably; OK when it is there.

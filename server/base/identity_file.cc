@@ -18,6 +18,8 @@ constexpr absl::string_view kPeersTitle = "kv739 peers, format ";
 constexpr absl::string_view kLostLogTitle = "kv739 lost log, format ";
 constexpr absl::string_view kFormat = "1";
 constexpr absl::string_view kLevelFormat = "2";
+constexpr absl::string_view kMixedLine = "plaintext may remain";
+constexpr absl::string_view kEncryptedLine = "plaintext none";
 
 std::string WithChecksum(std::string text) {
   const uint64_t sum = XXH3_64bits(text.data(), text.size());
@@ -77,11 +79,19 @@ std::string FormatId(uint64_t id) {
 }
 
 std::string FormatIdentity(const Identity& identity) {
-  return WithChecksum(absl::StrCat(
-      kIdentityTitle, kFormat, "\ncluster ", FormatId(identity.cluster_id),
-      "\nnode ", FormatId(identity.node.value()), "\naddress ",
-      identity.address, "\nincarnation ", FormatId(identity.incarnation),
-      "\n"));
+  const bool keyed = identity.stored_as != StoredAs::kPlaintext;
+  std::string text = absl::StrCat(
+      kIdentityTitle, keyed ? kLevelFormat : kFormat, "\ncluster ",
+      FormatId(identity.cluster_id), "\nnode ", FormatId(identity.node.value()),
+      "\naddress ", identity.address, "\nincarnation ",
+      FormatId(identity.incarnation), "\n");
+  if (keyed) {
+    absl::StrAppend(
+        &text,
+        identity.stored_as == StoredAs::kMixed ? kMixedLine : kEncryptedLine,
+        "\n");
+  }
+  return WithChecksum(std::move(text));
 }
 
 std::string FormatPeers(const PeerIncarnations& peers, uint32_t level) {
@@ -109,9 +119,19 @@ std::string FormatLostLogs(const LostLogs& logs) {
 
 absl::StatusOr<Identity> ParseIdentity(absl::string_view text,
                                        absl::string_view path) {
-  const auto lines = CheckedLines(text, kIdentityTitle, path);
+  bool keyed = false;
+  auto lines = CheckedLines(text, kIdentityTitle, path, &keyed);
   if (!lines.ok()) return lines.status();
   Identity identity;
+  if (keyed) {
+    const absl::string_view last = lines->empty() ? "" : lines->back();
+    if (last != kMixedLine && last != kEncryptedLine) {
+      return Damaged(path, "a line is malformed");
+    }
+    identity.stored_as =
+        last == kMixedLine ? StoredAs::kMixed : StoredAs::kEncrypted;
+    lines->pop_back();
+  }
   uint64_t node = 0;
   absl::string_view cluster_text, node_text, address, incarnation_text;
   const auto take = [&](size_t line, absl::string_view name,

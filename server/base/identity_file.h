@@ -16,7 +16,8 @@
 //   checksum 3f10...
 // With a feature level (kv/base/types.h) above 0 `peers` has format 2, which
 // has the line "level 1" in front: programs that know of no levels leave such a
-// directory alone.
+// directory alone. Likewise, `identity` has format 2 while files may be
+// encrypted, with "plaintext may remain" or "plaintext none" as its last field.
 //
 // Numbers are 16 lower-case hexadecimal digits. The checksum is XXH3-64 of
 // all lines before it. A text is taken only when it is exactly what writing
@@ -34,7 +35,10 @@
 
 namespace kv739::server {
 
-// Written once, when the directory is made; never changed.
+// How the data files of a directory may be stored.
+enum class StoredAs : uint8_t { kPlaintext, kMixed, kEncrypted };
+
+// Written when the directory is made. Only `address` and `stored_as` change.
 struct Identity {
   uint64_t cluster_id = 0;
   raft::NodeId node;
@@ -42,6 +46,7 @@ struct Identity {
   // Drawn at random when the directory is made. A node that lost its disk
   // comes back with another one, and its peers refuse it.
   uint64_t incarnation = 0;
+  StoredAs stored_as = StoredAs::kPlaintext;
 };
 
 using PeerIncarnations = std::map<raft::NodeId, uint64_t>;

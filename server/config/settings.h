@@ -104,6 +104,10 @@ struct Settings {
   std::string tls_revoked = "";
   bool tls_kernel = true;
   uint32_t tls_grpc_connection_age_s = 3600;
+  // encryption:
+  std::string encryption_key_file = "";
+  std::string encryption_old_key_file = "";
+  bool encryption_accept_plaintext = false;
   // metrics: 0 takes the port of the cluster file
   std::string metrics_host = "0.0.0.0";
   uint32_t metrics_port = 0;

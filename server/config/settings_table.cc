@@ -231,6 +231,17 @@ std::vector<Setting> MakeTable() {
      "gRPC clients are asked to reconnect after this time, so that they present\n"
      "a renewed certificate before the old one expires. 0: never."},
 
+    {"encryption", "key_file", FileSetting{&S::encryption_key_file},
+     "The master key, from `kv739 encryption keygen`. Without it, new files are\n"
+     "plaintext. The file must be outside the data directory, and only its owner\n"
+     "and group may have read permission."},
+    {"encryption", "old_key_file", FileSetting{&S::encryption_old_key_file},
+     "The previous master key, only for reading, while the key is rotated or\n"
+     "encryption is turned off."},
+    {"encryption", "accept_plaintext", BoolSetting{&S::encryption_accept_plaintext},
+     "Lets a server with key_file read and convert plaintext files. Set it only\n"
+     "while existing data is being encrypted."},
+
     {"metrics", "host", HostSetting{&S::metrics_host},
      "Address to serve metrics on."},
     {"metrics", "port", Number(&S::metrics_port, Unit::kNone, 0, 65'535),
@@ -369,6 +380,10 @@ absl::string_view SectionDescription(absl::string_view section) {
   if (section == "server") return "The server process and admin access.";
   if (section == "tls") {
     return "Encryption and authentication. See docs/operating/security.md.";
+  }
+  if (section == "encryption") {
+    return "Encryption of the data directory. See "
+           "docs/operating/encryption.md.";
   }
   if (section == "metrics") return "Prometheus metrics, at /metrics.";
   if (section == "http")

@@ -120,7 +120,7 @@ absl::Status RpcServer::Listen() {
           options_.address, [this] { return healthy_; }, options_.problems,
           options_.notices, options_.tick_ms, options_.await_restore,
           options_.resources, options_.slow_log, options_.history,
-          options_.transport.strangers});
+          options_.transport.strangers, options_.encryption});
   admin_ = std::make_unique<AdminService>(loop_.get(), options_.admin);
   health_ = std::make_unique<HealthService>(loop_.get());
   poller_ = std::make_unique<Poller>();

@@ -32,6 +32,7 @@
 #include "server/frontend/native/client_port.h"
 #include "server/host/client_sockets.h"
 #include "server/host/request_handler.h"
+#include "server/metrics/condition.h"
 #include "server/os/listen_address.h"
 #include "server/peer/acceptor.h"
 #include "server/peer/poller.h"
@@ -75,6 +76,7 @@ struct RpcServerOptions {
   std::function<std::vector<std::string>()> problems;
   std::function<std::vector<std::string>()> notices;  // the same
   std::function<Resources()> resources;               // the same
+  std::function<EncryptionState()> encryption;        // the same
   std::function<bool()> ready;              // for health checks; the same
   std::shared_ptr<const SlowLog> slow_log;  // may be null
   std::shared_ptr<const History> history;   // the same

@@ -21,7 +21,9 @@
 #include "server/base/durable_file.h"
 #include "server/base/first_level.h"
 #include "server/base/identity_file.h"
+#include "server/join/encryption.h"
 #include "server/log/logging.h"
+#include "server/os/exit_code.h"
 
 namespace kv739::server {
 namespace {
@@ -153,7 +155,8 @@ absl::Status CheckNew(const std::string& dir) {
 
 class PosixDataDirectory : public DataDirectory {
  public:
-  explicit PosixDataDirectory(std::string path) : path_(std::move(path)) {}
+  PosixDataDirectory(std::string path, kv::Keyring keys)
+      : path_(std::move(path)), keys_(std::move(keys)) {}
 
   absl::Status Open() {
     if (absl::Status s = MakeDirectories(path_); !s.ok()) return s;
@@ -176,9 +179,11 @@ class PosixDataDirectory : public DataDirectory {
     made.node = node;
     made.address = address;
     made.incarnation = reserved_ != 0 ? reserved_ : DrawIncarnation();
+    made.stored_as = StoredAsWanted();
     absl::Status s = WriteFileDurably(File(kIdentity), FormatIdentity(made));
     if (!s.ok()) return s;
-    identity_ = made;
+    saved_ = identity_ = made;
+    keys_.accepts_plaintext = !keys_.current;
     return OpenContent();
   }
 
@@ -215,9 +220,14 @@ class PosixDataDirectory : public DataDirectory {
   const Identity& identity() const override { return identity_; }
 
   absl::Status SaveAddress(const std::string& address) override {
-    Identity moved = identity_;
-    moved.address = address;
-    return WriteFileDurably(File(kIdentity), FormatIdentity(moved));
+    return SaveInIdentity(&Identity::address, address);
+  }
+
+  kv::Keyring keys() const override { return keys_; }
+  void FollowConversion() override;
+  EncryptionState encryption() const override {
+    const absl::MutexLock lock(&mutex_);
+    return encryption_;
   }
 
   bool initialized() const override { return initialized_; }
@@ -286,6 +296,22 @@ class PosixDataDirectory : public DataDirectory {
                             "The log of this server is here.\n");
   }
 
+  StoredAs StoredAsWanted() const {
+    return keys_.current ? StoredAs::kEncrypted : StoredAs::kPlaintext;
+  }
+  template <typename T>
+  absl::Status SaveInIdentity(T Identity::*field, const T& value) {
+    mutex_.LockWhen(absl::Condition(
+        +[](bool* busy) { return !*busy; }, &writing_));
+    writing_ = true;
+    mutex_.Unlock();
+    saved_.*field = value;
+    absl::Status s = WriteFileDurably(File(kIdentity), FormatIdentity(saved_));
+    const absl::MutexLock lock(&mutex_);
+    writing_ = false;
+    return s;
+  }
+
   absl::Status OpenLostLogs();
   absl::Status CheckMovable() const;
   absl::Status Move();
@@ -316,8 +342,18 @@ class PosixDataDirectory : public DataDirectory {
     }
     const auto found = ParseIdentity(*text, path);
     if (!found.ok()) return found.status();
-    identity_ = *found;
-    return OpenContent();
+    saved_ = identity_ = *found;
+    absl::Status s = CheckKeys(path_, found->stored_as, keys_);
+    if (!s.ok()) return WithExit(s, kExitUsage);
+    keys_.accepts_plaintext =
+        found->stored_as != StoredAs::kEncrypted || !keys_.current;
+    // This precedes the first file of the other kind.
+    if (found->stored_as != StoredAsWanted()) {
+      identity_.stored_as = StoredAs::kMixed;
+      s = SaveInIdentity(&Identity::stored_as, StoredAs::kMixed);
+    }
+    if (s.ok() && !keys_.empty()) s = ConvertSmallFiles(path_, keys_);
+    return s.ok() ? OpenContent() : s;
   }
 
   absl::Status OpenVouched() {
@@ -363,8 +399,10 @@ class PosixDataDirectory : public DataDirectory {
   }
 
   const std::string path_;
+  kv::Keyring keys_;
   DirectoryLock lock_;
   Identity identity_;
+  Identity saved_;  // belongs to the thread that has set writing_
   uint64_t reserved_ = 0;
   PeerIncarnations vouched_;
   bool has_identity_ = false;
@@ -378,7 +416,29 @@ class PosixDataDirectory : public DataDirectory {
   // new peer wait for it, those whose peer is known do not.
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   uint32_t level_ ABSL_GUARDED_BY(mutex_) = 0;  // in the file
+  EncryptionState encryption_ ABSL_GUARDED_BY(mutex_) = {"", !keys_.empty()};
 };
+
+void PosixDataDirectory::FollowConversion() {
+  if (!encryption().converting) return;
+  // One scan can miss a file that is renamed meanwhile.
+  EncryptionState state = ScanDataFiles(path_, keys_);
+  if (!state.converting) state = ScanDataFiles(path_, keys_);
+  if (!state.converting) {
+    // No deleted file may come back after the identity has changed.
+    absl::Status s;
+    for (const auto& dir : {wal_path(), db_path(), install_path(), path_}) {
+      if (Exists(dir).value_or(true)) s.Update(SyncDirectory(dir));
+    }
+    if (s.ok() && identity_.stored_as == StoredAs::kMixed) {
+      s = SaveInIdentity(&Identity::stored_as, StoredAsWanted());
+    }
+    if (!s.ok()) LogWarn("cannot finish the conversion: ", s.message());
+    state.converting = !s.ok();
+  }
+  const absl::MutexLock lock(&mutex_);
+  encryption_ = state;
+}
 
 // ---- a damaged store ----
 
@@ -570,13 +630,13 @@ absl::Status PosixDataDirectory::KeepLevel(uint32_t level) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
-    const std::string& path) {
-  if (path.empty()) {
-    return absl::InvalidArgumentError("a data directory needs a path");
-  }
-  auto directory = std::make_unique<PosixDataDirectory>(path);
-  if (absl::Status s = directory->Open(); !s.ok()) return s;
-  return directory;
+    const std::string& path, kv::Keyring keys) {
+  auto directory = std::make_unique<PosixDataDirectory>(path, std::move(keys));
+  const absl::Status s =
+      path.empty() ? absl::InvalidArgumentError("a data directory needs a path")
+                   : directory->Open();
+  if (s.ok()) return directory;
+  return ExitCodeOf(s) == kExitUsage ? s : WithExit(s, kExitDirectory);
 }
 
 absl::StatusOr<std::string> DataDirectory::FirstObstacle(

@@ -18,8 +18,10 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "kv/store/encryption.h"
 #include "raft/types.h"
 #include "server/base/identity_file.h"
+#include "server/metrics/condition.h"
 
 namespace kv739::server {
 
@@ -28,9 +30,10 @@ class DataDirectory {
   // Makes the directory if needed and takes its lock. FAILED_PRECONDITION
   // when another process has it, naming the process; DATA_LOSS when its
   // identity cannot be read, or what belongs to it is gone; INVALID_ARGUMENT
-  // when it holds files but no identity.
+  // when it holds files but no identity. Errors carry the exit code, which is
+  // kExitUsage if `keys` do not fit the files; only LOCK has changed then.
   static absl::StatusOr<std::unique_ptr<DataDirectory>> Open(
-      const std::string& path);
+      const std::string& path, kv::Keyring keys = {});
   // What keeps a new server from starting on `path`: the first name there that
   // is no part of an empty directory. Empty when nothing does, also when there
   // is no such directory. Empty `wal` and `db`, which may be disks of their
@@ -82,6 +85,12 @@ class DataDirectory {
     return absl::UnimplementedError("this directory cannot save them");
   }
   virtual PeerIncarnations Vouched() const { return {}; }
+
+  // They accept plaintext only if `identity` says that some may remain.
+  virtual kv::Keyring keys() const { return {}; }
+  // Counts the pending files, and ends a conversion if there are none. Blocks.
+  virtual void FollowConversion() {}
+  virtual EncryptionState encryption() const { return {}; }  // any thread
 
   // ---- a damaged store ----
 

@@ -104,7 +104,7 @@ absl::Status WriteFiles(const StartStep& step, DataDirectory* directory) {
     status = directory->SaveVouched(step.vouched);
   }
   if (status.ok() && step.map != nullptr) {
-    status = WriteMapFile(directory->map_path(), *step.map);
+    status = WriteMapFile(directory->map_path(), *step.map, directory->keys());
   }
   const bool resumes = step.decision && step.decision->ok() &&
                        (*step.decision)->kind == StartDecision::Kind::kResume;
@@ -185,7 +185,7 @@ absl::Status WaitForOwnName(const MembershipConfig& config) {
 }
 
 absl::StatusOr<MapHolder::Map> ReadOwnMap(const DataDirectory& directory) {
-  auto saved = ReadMapFile(directory.map_path());
+  auto saved = ReadMapFile(directory.map_path(), directory.keys());
   if (IsTooNew(saved.status())) return saved.status();
   if (!saved.ok()) {
     LogWarn(EventType::kStorage, saved.status().message(),
@@ -204,8 +204,8 @@ absl::StatusOr<MapHolder::Map> ReadOwnMap(const DataDirectory& directory) {
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,
                                            const ServerQuestions& questions) {
   if (config.single) return BeginSingle(config);
-  auto opened = DataDirectory::Open(config.data_dir);
-  if (!opened.ok()) return WithExit(opened.status(), kExitDirectory);
+  auto opened = DataDirectory::Open(config.data_dir, config.keys);
+  if (!opened.ok()) return opened.status();
   Membership membership;
   membership.directory = *std::move(opened);
   const DataDirectory& directory = *membership.directory;

@@ -65,6 +65,7 @@ struct MembershipConfig : StartOptions {
   // directory need not be that of a server that began so.
   bool single = false;
   bool may_be_member = false;
+  kv::Keyring keys;
   const Notification* cancel = nullptr;  // may be null
   // Called with the reason before each pause; may be empty.
   std::function<void(absl::string_view why)> on_wait;

@@ -92,8 +92,8 @@ absl::Status FindSingleSelf(const MembershipConfig& config,
 }  // namespace
 
 absl::StatusOr<Membership> BeginSingle(const MembershipConfig& config) {
-  auto opened = DataDirectory::Open(config.data_dir);
-  if (!opened.ok()) return WithExit(opened.status(), kExitDirectory);
+  auto opened = DataDirectory::Open(config.data_dir, config.keys);
+  if (!opened.ok()) return opened.status();
   Membership result;
   result.directory = *std::move(opened);
   DataDirectory& directory = *result.directory;

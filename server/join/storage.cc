@@ -113,6 +113,7 @@ absl::Status StorageOpener::OpenEngine() {
   kv::EngineOptions options = EngineOptionsOf(parts_.settings);
   options.low_memory = parts_.memory_bytes < kLowMemoryBytes;
   options.space = parts_.space;
+  options.keys = directory_->keys();
   auto engine = kv::OpenRocksEngine(directory_->db_path(), options);
   if (!engine.ok()) {
     return WithExit(MarkStoreDamage(engine.status()), kExitDirectory);
@@ -120,6 +121,7 @@ absl::Status StorageOpener::OpenEngine() {
   kv::BufferOptions buffer =
       BufferOptionsOf(parts_.settings, parts_.memory_bytes);
   buffer.spill_directory = directory_->db_path();
+  buffer.encrypts_spills = !options.keys.empty();
   buffer.space = parts_.space;
   engine_ = kv::NewBufferedEngine(*std::move(engine), buffer);
   return absl::OkStatus();
@@ -131,6 +133,7 @@ absl::Status StorageOpener::OpenLog() {
   wal_options.spare_segments = parts_.settings.wal_spare_segments;
   wal_options.cache_bytes = parts_.settings.wal_cache_bytes;
   wal_options.direct = parts_.settings.wal_direct_io;
+  wal_options.keys = directory_->keys();
   wal_options.space = parts_.space->log();
   auto wal =
       wal::Wal::Open(parts_.file_system, directory_->wal_path(), wal_options);

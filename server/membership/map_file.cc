@@ -15,8 +15,10 @@ constexpr size_t kMaxMapBytes = 4 << 20;
 
 }  // namespace
 
-absl::Status WriteMapFile(const std::string& path, const kv::ClusterMap& map) {
-  return WriteFileDurably(path, kv::EncodeClusterMap(map));
+absl::Status WriteMapFile(const std::string& path, const kv::ClusterMap& map,
+                          const kv::Keyring& keys) {
+  return WriteFileDurably(path,
+                          kv::EncryptFile(keys, kv::EncodeClusterMap(map)));
 }
 
 absl::StatusOr<kv::ClusterMap> DecodeMap(absl::string_view bytes) {
@@ -31,8 +33,8 @@ bool IsTooNew(const absl::Status& status) {
 }
 
 absl::StatusOr<std::shared_ptr<const kv::ClusterMap>> ReadMapFile(
-    const std::string& path) {
-  const auto bytes = ReadWholeFile(path, kMaxMapBytes);
+    const std::string& path, const kv::Keyring& keys) {
+  const auto bytes = ReadDataFile(path, kMaxMapBytes, keys);
   if (absl::IsNotFound(bytes.status())) return nullptr;
   if (!bytes.ok()) return absl::DataLossError(bytes.status().message());
   auto map = DecodeMap(*bytes);
@@ -55,7 +57,7 @@ void MapSaver::Save() {
   waiting_.store(false);
   const MapHolder::Map map = maps_->Get();
   if (map->epoch <= saved_) return;
-  const absl::Status status = WriteMapFile(path_, *map);
+  const absl::Status status = WriteMapFile(path_, *map, keys_);
   if (status.ok()) {
     saved_ = map->epoch;
   } else {

@@ -15,13 +15,15 @@
 #include "absl/strings/string_view.h"
 #include "absl/synchronization/mutex.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/store/encryption.h"
 #include "server/base/background.h"
 #include "server/membership/map_holder.h"
 
 namespace kv739::server {
 
 // Durable when it returns OK; after an error the old or the new one is there.
-absl::Status WriteMapFile(const std::string& path, const kv::ClusterMap& map);
+absl::Status WriteMapFile(const std::string& path, const kv::ClusterMap& map,
+                          const kv::Keyring& keys = {});
 
 // kv::DecodeClusterMap, for the bytes of another server or life of this one.
 absl::StatusOr<kv::ClusterMap> DecodeMap(absl::string_view bytes);
@@ -31,7 +33,7 @@ bool IsTooNew(const absl::Status& status);
 
 // Null when there is no such file; DATA_LOSS when it is damaged.
 absl::StatusOr<std::shared_ptr<const kv::ClusterMap>> ReadMapFile(
-    const std::string& path);
+    const std::string& path, const kv::Keyring& keys = {});
 
 // Keeps the file up with a MapHolder. A map that cannot be written is told of
 // in the log and tried again with the next one.
@@ -40,8 +42,9 @@ class MapSaver {
   // `epoch` is in the file already. All must outlive it; jobs of `background`
   // must have ended when it goes.
   MapSaver(std::string path, const MapHolder* maps, Background* background,
-           uint64_t epoch)
+           uint64_t epoch, kv::Keyring keys = {})
       : path_(std::move(path)),
+        keys_(std::move(keys)),
         maps_(maps),
         background_(background),
         saved_(epoch) {}
@@ -53,6 +56,7 @@ class MapSaver {
 
  private:
   const std::string path_;
+  const kv::Keyring keys_;
   const MapHolder* const maps_;
   Background* const background_;
   std::atomic<bool> waiting_{false};

@@ -18,6 +18,13 @@
 
 namespace kv739::server {
 
+struct EncryptionState {
+  std::string key_id;  // hexadecimal; empty: new files are plaintext
+  bool converting = false;
+  uint64_t pending_files = 0;
+  uint64_t pending_bytes = 0;
+};
+
 struct Condition {
   struct Disk {
     uint64_t free_bytes = 0;
@@ -31,6 +38,7 @@ struct Condition {
   uint64_t sync_failures = 0;
   uint64_t store_bytes = 0;
   uint64_t reclaimed_bytes = 0;
+  EncryptionState encryption;
   std::array<uint64_t, kPhaseCount> slow_requests{};  // by longest Phase
   uint64_t open_files = 0;
   uint64_t files_for_clients = 0;  // 0: not known

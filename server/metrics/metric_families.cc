@@ -165,6 +165,12 @@ class Builder {
     Counter("kv739_store_reclaimed_bytes_total",
             "Disk space freed by compacting the whole store.",
             source.condition.reclaimed_bytes);
+    Gauge("kv739_encryption_enabled", "1 if new data files are encrypted.",
+          source.condition.encryption.key_id.empty() ? 0 : 1);
+    Gauge("kv739_encryption_pending_bytes",
+          "Size of the data files that are not yet stored as "
+          "encryption.key_file requires.",
+          source.condition.encryption.pending_bytes);
     if (source.condition.disk) Disk(*source.condition.disk);
     if (source.condition.files_for_clients != 0) {
       Gauge("kv739_client_max_fds",

@@ -51,6 +51,7 @@ void SpaceReclaimer::Work() {
   (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()),
                     BackgroundThread::kNice);
   ReclaimPolicy policy(ReadState());
+  absl::Time convert_at = absl::InfinitePast();
   while (true) {
     std::unique_lock lock(mutex_);
     const bool requested = wake_.wait_for(
@@ -60,8 +61,15 @@ void SpaceReclaimer::Work() {
     parts_.engine->DeleteObsoleteFiles();
     policy.Observe(ReadState());
     parts_.trim_wal(policy.ShouldTrimWal());
+    const absl::Time now = MonotonicTime();
+    if (now >= convert_at && !parts_.engine->HasPendingTables())
+      convert_at = absl::InfiniteFuture();
     if (requested) {
       Respond(CompactStore());
+    } else if (now >= convert_at) {
+      // On a full disk, an attempt may rewrite much and convert little.
+      if (CompactStore().ok()) continue;
+      convert_at = now + 10 * (MonotonicTime() - now + absl::Seconds(1));
     } else if (policy.EstimateIsDue()) {
       CompactIfWorthwhile(&policy);
     }

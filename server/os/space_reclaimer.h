@@ -1,5 +1,6 @@
 // Frees the disk space of deleted data: automatically (reclaim_policy.h) and on
 // request. Its own thread does the work, because a compaction may take hours.
+// It also converts the tables that lack the current master key.
 //
 // Threads: any.
 #ifndef KV739_SERVER_BASE_SPACE_RECLAIMER_H_

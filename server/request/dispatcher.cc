@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/log_privacy.h"
 #include "kv/request/backup.h"
 #include "raft/planted.h"
 #include "server/auth/session_caller.h"
@@ -68,8 +69,9 @@ std::optional<kv::Result> Dispatcher::Authorize(
   access_->Note(
       sender.requester.caller, sender.requester.from,
       sender.route.empty() ? absl::string_view(label.name()) : sender.route,
-      request.IsRange() ? request.scan->range_prefix()
-                        : absl::string_view(request.key),
+      kv::keys_hidden_from_logs ? ""
+      : request.IsRange()       ? request.scan->range_prefix()
+                                : absl::string_view(request.key),
       may);
   kv::Result rejection =
       kv::Failure(absl::IsUnauthenticated(may) ? kv::Code::kUnauthenticated

@@ -366,6 +366,14 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
   if (node_.resources) {
     EncodeResources(node_.resources(), call->response().mutable_resources());
   }
+  if (node_.encryption) {
+    const EncryptionState state = node_.encryption();
+    v1::Encryption* const out = call->response().mutable_encryption();
+    out->set_key_id(state.key_id);
+    out->set_converting(state.converting);
+    out->set_pending_files(state.pending_files);
+    out->set_pending_bytes(state.pending_bytes);
+  }
   if (node_.strangers != nullptr) {
     for (const auto& [host, sentence] : node_.strangers->Recent())
       call->response().add_warnings(sentence);

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kv739/v1/cluster.grpc.pb.h"
+#include "server/metrics/condition.h"
 #include "server/metrics/resources.h"
 #include "server/peer/strangers.h"
 #include "server/rpc/rpc_loop.h"
@@ -44,6 +45,7 @@ class ClusterService {
     std::shared_ptr<const SlowLog> slow_log = {};
     std::shared_ptr<const History> history = {};
     std::shared_ptr<Strangers> strangers = {};
+    std::function<EncryptionState()> encryption = {};
   };
 
   ClusterService(RpcLoop* loop, Node node);

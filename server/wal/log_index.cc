@@ -100,6 +100,8 @@ void LogIndex::Move(RecordKind kind, raft::GroupId group, raft::Index index,
   Location& at = kind == RecordKind::kEntry       ? log.At(index).at
                  : kind == RecordKind::kHardState ? log.hard_state_at
                                                   : log.start_at;
+  // A move may add or remove the tag.
+  if (kind == RecordKind::kEntry) log.bytes += to.bytes() - at.bytes();
   Release(at);
   at = to;
   Retain(at);

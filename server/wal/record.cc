@@ -41,7 +41,7 @@ uint64_t Checksum(const char* record, uint64_t size, uint64_t seed) {
 
 // Whether the fixed fields can be those of a record at all; spares most
 // offsets the checksum when damaged data is searched.
-bool Plausible(const char* in) {
+bool Plausible(const char* in, uint64_t tag) {
   const uint8_t kind = static_cast<uint8_t>(in[kKind]);
   const uint8_t flags = static_cast<uint8_t>(in[kFlags]);
   const uint8_t entry_kind = static_cast<uint8_t>(in[kEntryKind]);
@@ -50,17 +50,20 @@ bool Plausible(const char* in) {
   if (kind == 1 ? (entry_kind < 1 || entry_kind > 3) : entry_kind != 0) {
     return false;
   }
-  if (kind == 2 && Load<uint32_t>(in + kLength) != kVoteBytes) return false;
+  if (kind == 2 && Load<uint32_t>(in + kLength) != kVoteBytes + tag)
+    return false;
   constexpr char kZeros[5] = {};
   return std::memcmp(in + kReserved, kZeros, sizeof(kZeros)) == 0;
 }
 
 }  // namespace
 
-void EncodeRecord(const Record& record, uint64_t seed, char* out) {
-  const uint64_t size = RecordBytes(record.payload.size());
+void EncodeRecord(const Record& record, uint64_t seed, char* out,
+                  const kv::FileCipher* cipher, uint64_t offset) {
+  const uint64_t length = record.payload.size() + (cipher ? kv::kTagBytes : 0);
+  const uint64_t size = RecordBytes(length);
   Store(out + size - kRecordAlignment, uint64_t{0});  // the padding
-  Store(out + kLength, static_cast<uint32_t>(record.payload.size()));
+  Store(out + kLength, static_cast<uint32_t>(length));
   Store(out + kWriteStart,
         static_cast<uint32_t>(record.write_start / kRecordAlignment));
   Store(out + kGroup, record.group.value());
@@ -72,20 +75,24 @@ void EncodeRecord(const Record& record, uint64_t seed, char* out) {
       uint64_t{record.flags} << 8 |
       (entry ? uint64_t{static_cast<uint8_t>(record.entry_kind)} << 16 : 0);
   Store(out + kKind, kinds);
-  if (!record.payload.empty()) {
-    std::memcpy(out + kRecordHeaderBytes, record.payload.data(),
-                record.payload.size());
+  char* const payload = out + kRecordHeaderBytes;
+  if (cipher != nullptr) {
+    cipher->Encrypt({offset}, AssociatedData(payload), record.payload, payload);
+  } else if (!record.payload.empty()) {
+    std::memcpy(payload, record.payload.data(), record.payload.size());
   }
   Store(out + kChecksum, Checksum(out, size, seed));
 }
 
-std::optional<Record> DecodeRecord(absl::string_view bytes, uint64_t seed) {
+std::optional<Record> DecodeRecord(absl::string_view bytes, uint64_t seed,
+                                   uint64_t tag) {
   if (bytes.size() < kRecordHeaderBytes) return std::nullopt;
   const char* in = bytes.data();
-  if (!Plausible(in)) return std::nullopt;
+  if (!Plausible(in, tag)) return std::nullopt;
   const uint64_t length = Load<uint32_t>(in + kLength);
   const uint64_t size = RecordBytes(length);
-  if (length > kMaxPayloadBytes || size > bytes.size()) return std::nullopt;
+  if (length > kMaxPayloadBytes + tag || size > bytes.size())
+    return std::nullopt;
   if (Load<uint64_t>(in + kChecksum) != Checksum(in, size, seed)) {
     return std::nullopt;
   }

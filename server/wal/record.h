@@ -14,6 +14,7 @@
 #include <optional>
 
 #include "absl/strings/string_view.h"
+#include "kv/base/cipher.h"
 #include "raft/types.h"
 
 namespace kv739::wal {
@@ -56,13 +57,20 @@ inline constexpr uint64_t RecordBytes(uint64_t payload_bytes) {
          ~(kRecordAlignment - 1);
 }
 
-// Writes RecordBytes(record.payload.size()) bytes to `out`.
-void EncodeRecord(const Record& record, uint64_t seed, char* out);
+// Writes RecordBytes(record.payload.size()) bytes to `out`. With a `cipher`,
+// the payload is encrypted for this `offset`, and is longer by the tag.
+void EncodeRecord(const Record& record, uint64_t seed, char* out,
+                  const kv::FileCipher* cipher = nullptr, uint64_t offset = 0);
 
 // The record that `bytes` begins with (more may follow), or none when they
 // are not a record of the segment with this seed. The payload points into
-// `bytes`.
-std::optional<Record> DecodeRecord(absl::string_view bytes, uint64_t seed);
+// `bytes`, and includes the `tag` bytes of an encrypted record.
+std::optional<Record> DecodeRecord(absl::string_view bytes, uint64_t seed,
+                                   uint64_t tag = 0);
+// What the tag covers besides the stored payload that begins at `payload`.
+inline absl::string_view AssociatedData(const char* payload) {
+  return {payload - kRecordHeaderBytes + 8, kRecordHeaderBytes - 8};
+}
 
 // A vote as the payload of a hard state record.
 inline constexpr uint64_t kVoteBytes = 8;

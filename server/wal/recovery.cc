@@ -30,8 +30,7 @@ std::optional<uint64_t> LaterWriteBehind(absl::string_view bytes,
                                          uint64_t offset, const Seal& seal) {
   uint64_t at = offset;
   while (at + kRecordHeaderBytes <= bytes.size()) {
-    const std::optional<Record> record =
-        DecodeRecord(bytes.substr(at), seal.At(at));
+    const std::optional<Record> record = seal.Decode(bytes.substr(at), at);
     if (!record) {
       at += kRecordAlignment;
       continue;
@@ -45,8 +44,12 @@ std::optional<uint64_t> LaterWriteBehind(absl::string_view bytes,
 class Recovery {
  public:
   Recovery(FileSystem* fs, const std::string& dir, bool direct,
-           uint64_t segment_bytes)
-      : fs_(fs), dir_(dir), direct_(direct), segment_bytes_(segment_bytes) {}
+           uint64_t segment_bytes, const kv::Keyring& keys)
+      : fs_(fs),
+        dir_(dir),
+        direct_(direct),
+        segment_bytes_(segment_bytes),
+        keys_(keys) {}
 
   absl::StatusOr<RecoveredLog> Run();
 
@@ -58,6 +61,7 @@ class Recovery {
   absl::Status ReadSegment(size_t i);
   absl::Status LoadBytes(const Segment& segment, uint64_t size);
   absl::Status WriteLastAgain();
+  bool IsPendingSpare(const File& spare) const;
   absl::Status MakeDurable();
   std::string Path(absl::string_view name) const {
     return absl::StrCat(dir_, "/", name);
@@ -67,6 +71,7 @@ class Recovery {
   const std::string dir_;
   const bool direct_;
   const uint64_t segment_bytes_;
+  const kv::Keyring& keys_;
   RecoveredLog log_;
   std::vector<uint64_t> numbers_;        // of the files named as segments
   std::vector<uint64_t> previous_ends_;  // of log_.segments
@@ -173,6 +178,11 @@ absl::Status Recovery::TakeHeader(Segment& segment, bool newest, bool* unused) {
                       absl::StrCat("the file is truncated: it had ",
                                    header->file_bytes, " bytes"));
   }
+  const auto cipher = keys_.CipherFor(segment.path, header->key_id,
+                                      bytes_.substr(0, kKeyedBytes));
+  if (!cipher.ok()) return cipher.status();
+  segment.cipher = *cipher;
+  segment.pending = header->key_id != keys_.current_id();
   segment.seal = SealOf(*header);
   previous_ends_.push_back(header->previous_end);
   return absl::OkStatus();
@@ -189,11 +199,12 @@ absl::Status Recovery::CheckUnused(const Segment& segment) {
     return DataLossAt(segment.path, used, "the segment has data but no header");
   }
   // The header would tell in which format it was written.
-  for (uint32_t version = kOldestFormat; version <= kFormatVersion; ++version) {
+  for (uint32_t version = kOldestFormat; version <= kEncryptedFormat;
+       ++version) {
     const Seal seal = SealOf({log_.log_id, segment.number, 0, version});
     for (uint64_t at = kFirstRecord; at < bytes_.size();) {
       const absl::string_view rest = absl::string_view(bytes_).substr(at);
-      const std::optional<Record> record = DecodeRecord(rest, seal.At(at));
+      const std::optional<Record> record = seal.Decode(rest, at);
       if (!record) {
         at += kRecordAlignment;
         continue;
@@ -225,9 +236,9 @@ absl::Status Recovery::ReadSegment(size_t i) {
   uint64_t at = kFirstRecord;
   bool first = true;
   last_write_ = 0;
+  std::string plain;
   while (at < limit) {
-    const std::optional<Record> record =
-        DecodeRecord(bytes.substr(at), segment.seal.At(at));
+    std::optional<Record> record = segment.seal.Decode(bytes.substr(at), at);
     // It is the first record of its write or of the same one as the record
     // before it.
     if (!record || (record->write_start != at &&
@@ -238,13 +249,18 @@ absl::Status Recovery::ReadSegment(size_t i) {
     const Location location{static_cast<uint32_t>(segment.number),
                             static_cast<uint32_t>(at / kRecordAlignment),
                             static_cast<uint32_t>(record->payload.size())};
+    if (segment.cipher) {
+      if (absl::Status s = segment.ReadPayload(*record, at, &plain); !s.ok())
+        return s;
+      record->payload = plain;
+    }
     if (absl::Status s = replay_.Add(*record, location); !s.ok()) {
       return DataLossAt(
           segment.path, at,
           absl::StrCat("group ", record->group.value(), ": ", s.message()));
     }
     last_write_ = record->write_start;
-    at += RecordBytes(record->payload.size());
+    at += location.bytes();
   }
   log_.ends.push_back(at);
   if (!newest) {
@@ -303,6 +319,16 @@ absl::Status Recovery::WriteLastAgain() {
   return absl::OkStatus();
 }
 
+// A recycled spare still has the records of its former life.
+bool Recovery::IsPendingSpare(const File& spare) const {
+  if (keys_.empty()) return false;
+  std::string block(kBlockBytes, '\0');
+  if (!spare.ReadAt(0, block.size(), block.data()).ok()) return true;
+  const absl::StatusOr<SegmentHeader> header = DecodeSegmentHeader(block);
+  return header.ok() ? header->key_id != keys_.current_id()
+                     : !absl::IsNotFound(header.status());
+}
+
 // What was read may have been in a cache only, when the process was killed
 // between a write and its sync. From here on it is relied upon.
 absl::Status Recovery::MakeDurable() {
@@ -316,7 +342,8 @@ absl::Status Recovery::MakeDurable() {
     absl::StatusOr<uint64_t> size = (*file)->Size();
     if (!size.ok()) return size.status();
     // Without a log there is no telling which numbers were used in them.
-    if (*size == segment_bytes_ && !log_.segments.empty()) {
+    if (*size == segment_bytes_ && !log_.segments.empty() &&
+        !IsPendingSpare(**file)) {
       log_.spares.push_back(path);
     } else {
       doomed_.push_back(path);
@@ -331,8 +358,9 @@ absl::Status Recovery::MakeDurable() {
 }  // namespace
 
 absl::StatusOr<RecoveredLog> RecoverLog(FileSystem* fs, const std::string& dir,
-                                        bool direct, uint64_t segment_bytes) {
-  return Recovery(fs, dir, direct, segment_bytes).Run();
+                                        bool direct, uint64_t segment_bytes,
+                                        const kv::Keyring& keys) {
+  return Recovery(fs, dir, direct, segment_bytes, keys).Run();
 }
 
 }  // namespace kv739::wal

@@ -11,6 +11,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
+#include "kv/store/encryption.h"
 #include "server/wal/file_system.h"
 #include "server/wal/log_index.h"
 #include "server/wal/segment.h"
@@ -30,7 +31,8 @@ struct RecoveredLog {
 // segment counts as ended: the log goes on in a new one. Removes files that a
 // crash left unfinished.
 absl::StatusOr<RecoveredLog> RecoverLog(FileSystem* fs, const std::string& dir,
-                                        bool direct, uint64_t segment_bytes);
+                                        bool direct, uint64_t segment_bytes,
+                                        const kv::Keyring& keys = {});
 
 }  // namespace kv739::wal
 

@@ -36,6 +36,18 @@ size_t ChecksumAt(uint32_t version) {
 }
 constexpr size_t kHeaderBytes = sizeof(HeaderOnDisk) + sizeof(uint64_t);
 
+bool HasChecksumAt(absl::string_view bytes, size_t end) {
+  uint64_t checksum = 0;
+  if (bytes.size() < end + sizeof(checksum)) return false;
+  std::memcpy(&checksum, bytes.data() + end, sizeof(checksum));
+  return checksum == XXH3_64bits(bytes.data(), end);
+}
+
+void StoreChecksumAt(char* block, size_t end) {
+  const uint64_t checksum = XXH3_64bits(block, end);
+  std::memcpy(block + end, &checksum, sizeof(checksum));
+}
+
 std::optional<uint64_t> ParseNumber(absl::string_view digits,
                                     size_t min_digits) {
   uint64_t number = 0;
@@ -58,9 +70,11 @@ void EncodeSegmentHeader(const SegmentHeader& header, char* block) {
   disk.file_bytes = header.version == 1 ? 0 : header.file_bytes;
   std::memset(block, 0, kBlockBytes);
   std::memcpy(block, &disk, sizeof(disk));
-  const size_t end = ChecksumAt(header.version);
-  const uint64_t checksum = XXH3_64bits(block, end);
-  std::memcpy(block + end, &checksum, sizeof(checksum));
+  StoreChecksumAt(block, ChecksumAt(header.version));
+  if (header.version != kEncryptedFormat) return;
+  (header.key_id + header.salt)
+      .copy(block + kHeaderBytes, kKeyedBytes - kHeaderBytes);
+  StoreChecksumAt(block, kKeyedBytes);
 }
 
 absl::StatusOr<SegmentHeader> DecodeSegmentHeader(absl::string_view bytes) {
@@ -76,21 +90,39 @@ absl::StatusOr<SegmentHeader> DecodeSegmentHeader(absl::string_view bytes) {
   if (std::memcmp(disk.magic, kMagic, sizeof(kMagic)) != 0) {
     return absl::DataLossError("not a segment header");
   }
-  const size_t end = ChecksumAt(disk.version);
-  uint64_t checksum;
-  std::memcpy(&checksum, bytes.data() + end, sizeof(checksum));
-  if (checksum != XXH3_64bits(bytes.data(), end)) {
+  const bool encrypted = disk.version == kEncryptedFormat;
+  if (!HasChecksumAt(bytes, ChecksumAt(disk.version)) ||
+      (encrypted && !HasChecksumAt(bytes, kKeyedBytes))) {
     return absl::DataLossError("segment header fails its checksum");
   }
-  if (disk.version < kOldestFormat || disk.version > kFormatVersion ||
+  if (disk.version < kOldestFormat || disk.version > kEncryptedFormat ||
       disk.block_bytes != kBlockBytes) {
     return absl::FailedPreconditionError(absl::StrCat(
         "WAL format version ", disk.version, " with blocks of ",
         disk.block_bytes, " bytes; this program reads versions ", kOldestFormat,
-        " to ", kFormatVersion, " with blocks of ", kBlockBytes));
+        " to ", kEncryptedFormat, " with blocks of ", kBlockBytes));
   }
-  return SegmentHeader{disk.log_id, disk.number, disk.previous_end,
+  SegmentHeader header{disk.log_id, disk.number, disk.previous_end,
                        disk.version, disk.version == 1 ? 0 : disk.file_bytes};
+  if (encrypted) {
+    header.key_id.assign(&bytes[kHeaderBytes], kv::kKeyIdBytes);
+    header.salt.assign(&bytes[kHeaderBytes + kv::kKeyIdBytes], kv::kSaltBytes);
+  }
+  return header;
+}
+
+absl::Status Segment::ReadPayload(const Record& record, uint64_t offset,
+                                  std::string* payload) const {
+  const absl::string_view stored = record.payload;
+  payload->assign(stored.data(), stored.size());
+  if (!cipher) return absl::OkStatus();
+  if (!cipher->Decrypt({offset}, AssociatedData(stored.data()), stored,
+                       payload->data())) {
+    return absl::DataLossError(absl::StrCat(path, " at offset ", offset,
+                                            ": record fails authentication"));
+  }
+  payload->resize(stored.size() - kv::kTagBytes);
+  return absl::OkStatus();
 }
 
 uint64_t SegmentSeed(uint64_t log_id, uint64_t number) {

@@ -10,7 +10,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/base/cipher.h"
 #include "server/wal/file_system.h"
+#include "server/wal/record.h"
 
 namespace kv739::wal {
 
@@ -19,6 +21,9 @@ namespace kv739::wal {
 // file is. It is read and not written.
 inline constexpr uint32_t kFormatVersion = 2;
 inline constexpr uint32_t kOldestFormat = 1;
+// Format 2 with encrypted payloads; only a server with a master key writes it.
+inline constexpr uint32_t kEncryptedFormat = 3;
+inline constexpr size_t kKeyedBytes = 96;  // of its header, up to the salt
 // Records begin behind the header block.
 inline constexpr uint64_t kFirstRecord = kBlockBytes;
 
@@ -32,6 +37,8 @@ struct SegmentHeader {
   // Of the whole file, when it was filled; 0 where that is not told (version
   // 1). A shorter one has been cut, and not by a crash.
   uint64_t file_bytes = 0;
+  std::string key_id = {};  // these two only in kEncryptedFormat
+  std::string salt = {};
 };
 
 // Fills one block.
@@ -51,6 +58,11 @@ struct Seal {
   uint32_t version = kFormatVersion;
   // Of the record at this offset.
   uint64_t At(uint64_t offset) const;
+  // See DecodeRecord(). `bytes` begin at `offset` of the segment.
+  std::optional<Record> Decode(absl::string_view bytes, uint64_t offset) const {
+    return DecodeRecord(bytes, At(offset),
+                        version == kEncryptedFormat ? kv::kTagBytes : 0);
+  }
 };
 inline Seal SealOf(const SegmentHeader& header) {
   return {SegmentSeed(header.log_id, header.number), header.version};
@@ -72,8 +84,15 @@ struct Segment {
   std::string path;
   uint64_t size = 0;  // of the file
   std::unique_ptr<File> file;
-  bool reserved = false;    // the file was not filled with zeros
-  bool left_early = false;  // so a part of it is still unwritten
+  bool reserved = false;                 // the file was not filled with zeros
+  bool left_early = false;               // so a part of it is still unwritten
+  std::optional<kv::FileCipher> cipher;  // none: it is plaintext
+  bool pending = false;                  // it lacks the current master key
+
+  // Copies or decrypts the payload of the decoded record at `offset`. DATA_LOSS
+  // if the record was altered.
+  absl::Status ReadPayload(const Record& record, uint64_t offset,
+                           std::string* payload) const;
 };
 
 }  // namespace kv739::wal

@@ -42,7 +42,7 @@ absl::StatusOr<std::unique_ptr<Wal>> Wal::Open(FileSystem* fs,
         absl::StrCat("format_version is ", options.format_version));
   }
   absl::StatusOr<RecoveredLog> recovered =
-      RecoverLog(fs, dir, options.direct, options.segment_bytes);
+      RecoverLog(fs, dir, options.direct, options.segment_bytes, options.keys);
   if (!recovered.ok()) return recovered.status();
   if (recovered->log_id == 0) {
     recovered->log_id =
@@ -57,6 +57,7 @@ WalImpl::WalImpl(FileSystem* fs, std::string dir, const WalOptions& options,
       dir_(std::move(dir)),
       options_(options),
       log_id_(recovered.log_id),
+      tag_bytes_(options.keys.current ? kv::kTagBytes : 0),
       last_number_(
           recovered.segments.empty() ? 0 : recovered.segments.back()->number),
       last_end_(recovered.ends.empty() ? 0 : recovered.ends.back()),
@@ -64,6 +65,8 @@ WalImpl::WalImpl(FileSystem* fs, std::string dir, const WalOptions& options,
       spares_(std::move(recovered.spares)),
       next_file_id_(recovered.next_file_id) {
   for (size_t i = 0; i < recovered.segments.size(); ++i) {
+    if (recovered.segments[i]->pending)
+      last_pending_ = recovered.segments[i]->number;
     segments_.push_back({std::move(recovered.segments[i]), recovered.ends[i]});
   }
   for (auto& [id, log] : recovered.groups) {
@@ -101,6 +104,12 @@ absl::Status WalImpl::Append(absl::Span<const GroupWrite> writes) {
   skipped_ = placed_.size();
   counted_.entries = counted_.rewritten_bytes = 0;
   absl::Status status = EncodeAll(writes);
+  if (placed_.empty() && status.ok() && last_pending_ != 0 &&
+      last_pending_ == last_number_) {
+    // The newest segment is never freed, so a pending one needs a successor.
+    status = BeginSegment(0);
+    if (status.ok()) status = Flush();
+  }
   if (awaits_space_) return status;
   if (status.ok() && !placed_.empty()) status = Flush();
   if (!status.ok() && KV739_PLANTED(D1_failed_sync_tried_again)) {
@@ -181,7 +190,8 @@ absl::Status WalImpl::Put(const Record& record) {
     --skipped_;
     return absl::OkStatus();
   }
-  const uint64_t size = RecordBytes(record.payload.size());
+  const uint64_t length = record.payload.size() + tag_bytes_;
+  const uint64_t size = RecordBytes(length);
   if (active_ == nullptr || buffer_.end() + size > active_->size ||
       LeavesReservedSegment()) {
     // In order: the old segment's part is durable before the new one exists.
@@ -196,10 +206,12 @@ absl::Status WalImpl::Put(const Record& record) {
   const uint64_t offset = buffer_.end();
   Record stamped = record;
   stamped.write_start = write_start_;
-  EncodeRecord(stamped, active_->seal.At(offset), buffer_.Extend(size));
+  const std::optional<kv::FileCipher>& cipher = active_->cipher;
+  EncodeRecord(stamped, active_->seal.At(offset), buffer_.Extend(size),
+               cipher ? &*cipher : nullptr, offset);
   placed_.push_back({static_cast<uint32_t>(active_->number),
                      static_cast<uint32_t>(offset / kRecordAlignment),
-                     static_cast<uint32_t>(record.payload.size())});
+                     static_cast<uint32_t>(length)});
   counted_.bytes += size;
   return absl::OkStatus();
 }
@@ -265,10 +277,19 @@ absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   }
   segment_writes_ = 0;
   buffer_.Reset();
-  const SegmentHeader header = {log_id_, segment->number, last_end_,
-                                options_.format_version, segment->size};
+  SegmentHeader header = {log_id_, segment->number, last_end_,
+                          options_.format_version, segment->size};
+  const std::optional<kv::EncryptionKey>& key = options_.keys.current;
+  if (key) {
+    // Files and numbers can be reused, so only a new salt makes the key unique.
+    header.version = kEncryptedFormat;
+    header.key_id = key->Id();
+    header.salt = kv::RandomBytes(kv::kSaltBytes);
+  }
   segment->seal = SealOf(header);
-  EncodeSegmentHeader(header, buffer_.Extend(kBlockBytes));
+  char* const block = buffer_.Extend(kBlockBytes);
+  EncodeSegmentHeader(header, block);
+  if (key) segment->cipher.emplace(*key, absl::string_view(block, kKeyedBytes));
   const bool first_of_log = last_number_ == 0;
   active_ = std::move(segment);
   active_listed_ = false;
@@ -376,6 +397,7 @@ WalStats WalImpl::stats() const {
   WalStats stats = stats_;
   stats.segments = segments_.size();
   stats.spares = spares_.size() + (reserved_spare_.empty() ? 0 : 1);
+  stats.converting = IsConverting();
   stats.live_bytes = index_.live_bytes();
   stats.cached_bytes = index_.cached_bytes();
   return stats;

@@ -24,6 +24,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "kv/store/encryption.h"
 #include "kv/store/space_ledger.h"
 #include "raft/core.h"
 #include "raft/types.h"
@@ -57,6 +58,9 @@ struct WalOptions {
   // Whole segments are made only above its full line. Below it, the log goes on
   // in small ones, which may take the ballast. It outlives the log.
   kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
+  // Segments that lack the current key are pending. Maintenance empties and
+  // deletes them, on an idle server only while it is trimming.
+  kv::Keyring keys = {};
 };
 
 // One group's share of an append. Applied in the order of the fields.
@@ -109,6 +113,7 @@ struct WalStats {
   uint64_t recycled_segments = 0;  // became spares again
   uint64_t removed_segments = 0;
   uint64_t inline_segments = 0;  // made in Append: no spare was ready
+  bool converting = false;       // some segment is pending
 };
 
 class Wal {
@@ -155,8 +160,8 @@ class Wal {
   // filled as fast as the disk can leave no room for the log. Its thread.
   virtual std::chrono::milliseconds maintenance_pause() const = 0;
 
-  // Maintain() has noted records; an Append() without writes moves them too.
-  // Any thread.
+  // Maintain() has noted records, or the newest segment is pending. An Append()
+  // without writes also moves the records, or begins a segment. Any thread.
   virtual bool wants_append() const = 0;
   // While set, maintenance also frees the old segments and extra spares that
   // are kept to save work. Any thread.

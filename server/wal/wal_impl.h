@@ -51,7 +51,7 @@ class WalImpl : public Wal {
   // A live record of an old segment that the next Append writes again.
   struct Rewrite {
     Location from;
-    Record record;        // without payload
+    Record record;        // its payload is as stored, until it is noted
     std::string payload;  // what record.payload will point to
   };
   // A segment and where the log ends in it; 0 while it is written to.
@@ -106,6 +106,7 @@ class WalImpl : public Wal {
                                         const Segment& segment);
   uint64_t KeepLive(const std::vector<Rewrite>& candidates,
                     std::vector<Rewrite>* found, uint64_t* found_bytes) const;
+  /*[mu_]*/ bool IsConverting() const;
   /*[mu_]*/ bool FrontIsDead() const;
   /*[mu_]*/ bool FrontIsToBeEmptied() const;
   std::string NewFillingPath();
@@ -114,7 +115,10 @@ class WalImpl : public Wal {
   const std::string dir_;
   const WalOptions options_;
   const uint64_t log_id_;
+  const uint64_t tag_bytes_;  // of each new record
   RecoveredGroups recovered_;
+  uint64_t last_pending_ =
+      0;  // the newest segment that was pending at the start
 
   // ---- of the writer ----
   WriteBuffer buffer_;

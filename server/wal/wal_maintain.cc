@@ -46,7 +46,9 @@ bool WalImpl::wants_maintenance() const {
 
 bool WalImpl::wants_append() const {
   std::lock_guard lock(mu_);
-  return failure_.ok() && !noted_.empty();
+  return failure_.ok() &&
+         (!noted_.empty() ||
+          (!segments_.empty() && segments_.back().segment->pending));
 }
 
 void WalImpl::SetTrimming(bool trimming) {
@@ -80,6 +82,11 @@ absl::Status WalImpl::RemoveExtraSpare() {
   return fs_->Remove(spare);
 }
 
+bool WalImpl::IsConverting() const {
+  return !segments_.empty() &&
+         segments_.front().segment->number <= last_pending_;
+}
+
 // The newest segment never goes: it says where the log ends, and the numbers
 // go on from it.
 bool WalImpl::FrontIsDead() const {
@@ -99,7 +106,8 @@ bool WalImpl::FrontIsToBeEmptied() const {
               options_.space->Writable(kv::SpaceLedger::Line::kLast)) {
     return false;
   }
-  if (trimming_ && live.bytes <= front.size / 4) return true;
+  if (IsConverting() || (trimming_ && live.bytes <= front.size / 4))
+    return true;
   if (segments_.size() <= 1 + kUnhurriedSegments) return false;
   uint64_t used = 0;
   for (size_t n = 0; n < segments_.size() - 1 - kUnhurriedSegments; ++n) {
@@ -131,7 +139,7 @@ absl::Status WalImpl::Dispose(std::shared_ptr<Segment> segment) {
   std::string spare;
   // Nobody can come by this segment any more, so a count of one stays.
   if (segment.use_count() == 1 && segment->size == options_.segment_bytes &&
-      !segment->left_early) {
+      !segment->left_early && !segment->pending) {
     std::lock_guard lock(mu_);
     if (spares_.size() < options_.spare_segments + kExtraSpares) {
       spare = Path(SpareName(next_file_id_++));
@@ -230,7 +238,7 @@ std::vector<WalImpl::Rewrite> WalImpl::DecodeAll(absl::string_view window,
   uint64_t at = 0;
   while (at < window.size()) {
     const std::optional<Record> record =
-        DecodeRecord(window.substr(at), segment.seal.At(offset + at));
+        segment.seal.Decode(window.substr(at), offset + at);
     if (!record) break;
     const Location from{static_cast<uint32_t>(segment.number),
                         static_cast<uint32_t>((offset + at) / kRecordAlignment),
@@ -259,10 +267,6 @@ uint64_t WalImpl::KeepLive(const std::vector<Rewrite>& candidates,
     }
     *found_bytes += from.bytes();
     found->push_back(candidate);
-    Rewrite& rewrite = found->back();
-    rewrite.payload = std::string(record.payload);
-    rewrite.record.payload = absl::string_view();
-    rewrite.record.flags = kFlagMoved;
   }
   return candidates.back().from.offset() + candidates.back().from.bytes();
 }
@@ -294,7 +298,16 @@ absl::Status WalImpl::NoteLiveRecords() {
         DecodeAll(window, scan_offset_, *front);
     if (!candidates.empty()) {
       want = kScanBytes;
-      scan_offset_ = KeepLive(candidates, &found, &found_bytes);
+      const size_t known = found.size();
+      const uint64_t next = KeepLive(candidates, &found, &found_bytes);
+      for (Rewrite& rewrite : absl::MakeSpan(found).subspan(known)) {
+        s = front->ReadPayload(rewrite.record, rewrite.from.offset(),
+                               &rewrite.payload);
+        if (!s.ok()) return s;
+        rewrite.record.payload = absl::string_view();
+        rewrite.record.flags = kFlagMoved;
+      }
+      scan_offset_ = next;
     } else if (window.size() < end - scan_offset_) {
       want *= 4;  // a record larger than the window
     } else {

@@ -76,9 +76,9 @@ absl::StatusOr<std::vector<raft::Entry>> WalImpl::Read(raft::GroupId group,
     if (!s.ok()) return s;
     for (; i < behind; ++i) {
       Piece& piece = pieces[i];
-      const std::optional<Record> record = DecodeRecord(
+      const std::optional<Record> record = segment.seal.Decode(
           absl::string_view(buffer).substr(piece.at.offset() - begin),
-          segment.seal.At(piece.at.offset()));
+          piece.at.offset());
       if (!record || record->kind != RecordKind::kEntry ||
           record->group != group || record->index != piece.entry.index ||
           record->term != piece.entry.term) {
@@ -87,7 +87,10 @@ absl::StatusOr<std::vector<raft::Entry>> WalImpl::Read(raft::GroupId group,
                          ": entry ", piece.entry.index.value(), " of group ",
                          group.value(), " fails its checksum"));
       }
-      piece.entry.data = raft::MakePayload(std::string(record->payload));
+      std::string payload;
+      s = segment.ReadPayload(*record, piece.at.offset(), &payload);
+      if (!s.ok()) return s;
+      piece.entry.data = raft::MakePayload(std::move(payload));
       entries.push_back(std::move(piece.entry));
     }
   }

@@ -207,7 +207,9 @@ void WalThreadImpl::AskForRewrites() {
 }
 
 void WalThreadImpl::SetTrimming(bool trimming) {
-  if (trimming_.exchange(trimming) == trimming) return;
+  // A conversion may have stopped for lack of space, so it is always resumed.
+  if (trimming_.exchange(trimming) == trimming && !wal_->stats().converting)
+    return;
   wal_->SetTrimming(trimming);
   if (trimming) AskForMaintenance();
 }

@@ -2,7 +2,7 @@
 # libFuzzer's, fuzz_<target>; with any compiler all of them are in the tests
 # below, which run the corpus and a bounded number of mutations of it. Those
 # with gRPC's threads are in a program of their own.
-set(fuzz_targets backup_files c_api client_frames client_payloads codecs collection_pages directory host_peers http_requests import_files openings peer_frames raft_core redis_batches redis_commands snapshot_stream state_machine text_files wal_recovery)
+set(fuzz_targets backup_files c_api client_frames client_payloads codecs collection_pages directory encrypted_files host_peers http_requests import_files openings peer_frames raft_core redis_batches redis_commands snapshot_stream state_machine text_files wal_recovery)
 set(core_targets ${fuzz_targets})
 list(REMOVE_ITEM core_targets c_api)
 set(core_libs kv739_server kv739_wal_test_support kv739_test_certificates Boost::headers)

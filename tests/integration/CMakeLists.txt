@@ -152,6 +152,22 @@ foreach(name namespaces hashes interfaces)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
+# Encryption at rest.
+add_library(crash_at MODULE ${PROJECT_SOURCE_DIR}/tests/support/crash_at.c)
+target_compile_definitions(crash_at PRIVATE _GNU_SOURCE)
+target_link_libraries(crash_at PRIVATE ${CMAKE_DL_LIBS})
+add_dependencies(integration_tests crash_at)
+function(kv739_encryption_test name labels timeout)
+  add_test(NAME encryption_${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/encryption.py --build ${PROJECT_BINARY_DIR} ${ARGN})
+  set_tests_properties(encryption_${name} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout}
+    SKIP_REGULAR_EXPRESSION "OK \\(skipped" ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endfunction()
+kv739_encryption_test(leaks integration 300 Leaks Refusals)
+kv739_encryption_test(conversion integration 300 RollingRestarts)
+kv739_encryption_test(disk_image "integration;long" 600 DiskImage)
+kv739_encryption_test(crashes "integration;long" 3600 Crashes)
+
 add_test(NAME hundred_servers
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hundred_servers.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(hundred_servers PROPERTIES LABELS "integration;long" TIMEOUT 1200

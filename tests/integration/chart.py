@@ -68,6 +68,10 @@ class Chart(unittest.TestCase):
             "restore.claim=shop-kv739-backup": "its own backup",
             "monitoring.alerts=true": "serviceMonitor",
             "userId=0": "userId",
+            "encryption.oldKey=a": "needs encryption.secret",
+            "encryption.secret=s,encryption.key=": "needs encryption.key",
+            "encryption.secret=s,encryption.key=a/b": "key",
+            "encryption.secret=s,settings.encryption.key_file=/k": "the chart sets",
             **{f"resources.limits.memory={limit}": "at least 256Mi"
                for limit in ("255Mi", "256M", "0.2Gi", "2e8", "2048", "512m")},
         }.items():
@@ -108,6 +112,24 @@ class Chart(unittest.TestCase):
         self.assertEqual(settings["http.name"][-1], "kv.example.com")
         pod = objects["StatefulSet"]["spec"]["template"]["spec"]
         self.assertEqual(pod["terminationGracePeriodSeconds"], 140)
+
+    def test_master_keys_come_from_a_secret(self) -> None:
+        directory = "/etc/kv739/encryption"
+        for values, files in {
+            "": {"key_file": "key"},
+            ",encryption.key=b,encryption.oldKey=a": {"key_file": "b", "old_key_file": "a"},
+            ",encryption.key=,encryption.oldKey=a": {"old_key_file": "a"},
+        }.items():
+            items = self.render("encryption.secret=keys" + values)
+            settings = yaml.safe_load(items["ConfigMap"]["data"]["kv739d.yaml"])
+            self.assertEqual(
+                {name: path for name, path in settings.items() if name.startswith("encryption")},
+                {f"encryption.{name}": f"{directory}/{file}" for name, file in files.items()})
+            pod = items["StatefulSet"]["spec"]["template"]["spec"]
+            self.assertIn({"name": "encryption",
+                           "secret": {"secretName": "keys", "defaultMode": 0o440}}, pod["volumes"])
+            self.assertIn({"name": "encryption", "mountPath": directory, "readOnly": True},
+                          pod["containers"][0]["volumeMounts"])
 
     def test_s3_needs_no_volume(self) -> None:
         objects = self.render("backup.url=s3://a/new,backup.secret=keys,"

@@ -31,7 +31,8 @@ kv739_warnings(kv739_world)
 kv739_unity(kv739_world SECOND ${backup_sources} ${range_sources} ${workload_sources})
 kv739_no_exceptions(kv739_world)
 target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup kv739_redis
-  kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history)
+  kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history
+  kv739_nonce_watch)
 add_executable(kv739-sim kv739_sim.cc)
 kv739_warnings(kv739-sim)
 add_dependencies(kv739_all_tests kv739-sim)
@@ -41,6 +42,10 @@ kv739_order_objects(kv739-sim)
 add_test(NAME world_sim_trace
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace_test.sh $<TARGET_FILE:kv739-sim>)
 set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 300)
+add_test(NAME world_sim_encrypted COMMAND kv739-sim --encrypt --seeds 1-4)
+set_tests_properties(world_sim_encrypted PROPERTIES LABELS simulation TIMEOUT 300)
+add_test(NAME world_sim_encrypted_long COMMAND kv739-sim --encrypt --seeds 5-500)
+set_tests_properties(world_sim_encrypted_long PROPERTIES LABELS long TIMEOUT 3600)
 if(NOT KV739_PRODUCTION)
   add_test(NAME world_sim_probes WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/probes_test.sh $<TARGET_FILE:kv739-sim>)

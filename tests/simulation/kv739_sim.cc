@@ -197,7 +197,7 @@ constexpr unsigned kMaxSeedSeconds = 2 * 3600;
 
 constexpr char kUsage[] =
     "usage: kv739-sim [--seed N | --seeds A-B] [--minutes M] [--jobs J]\n"
-    "                 [--seconds S] [--clients N]\n"
+    "                 [--seconds S] [--clients N] [--encrypt]\n"
     "                 [--with FAULTS] [--only FAULTS] [--without FAULTS]\n"
     "                 [--trace] [--shrink] [--keep-going] [--verbose]\n"
     "                 [--log LEVEL] [--probes FILE]\n";
@@ -259,6 +259,8 @@ Arguments Parse(int argc, char** argv) {
       arguments.options.without.set();
     } else if (name == "--clients") {
       arguments.options.clients = static_cast<int>(Number(value()));
+    } else if (name == "--encrypt") {
+      arguments.options.encrypt = true;
     } else if (name == "--trace") {
       arguments.options.trace = true;
     } else if (name == "--shrink") {
@@ -304,6 +306,7 @@ std::string Again(const Options& options) {
   };
   add("--with", options.with);
   add("--without", options.without);
+  if (options.encrypt) absl::StrAppend(&text, " --encrypt");
   if (options.clients > 0)
     absl::StrAppend(&text, " --clients ", options.clients);
   return text;

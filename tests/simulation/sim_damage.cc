@@ -38,8 +38,8 @@ bool Scan(uint64_t number, LogFile* file) {
   uint64_t at = wal::kFirstRecord;
   while (at < file->bytes.size()) {
     if (at % kSectorBytes == 0) file->records.push_back(at);
-    const auto record = wal::DecodeRecord(
-        absl::string_view(file->bytes).substr(at), seal.At(at));
+    const auto record =
+        seal.Decode(absl::string_view(file->bytes).substr(at), at);
     if (!record) break;
     file->last_write = record->write_start;
     at += wal::RecordBytes(record->payload.size());

@@ -1,5 +1,7 @@
 #include "tests/simulation/sim_process.h"
 
+#include <set>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/replica/replica.h"
@@ -9,6 +11,7 @@
 #include "tests/simulation/world_growth.h"
 #include "tests/simulation/world_tight_disks.h"
 #include "tests/simulation/world_workload.h"
+#include "tests/support/test_keys.h"
 
 namespace kv739::world {
 namespace {
@@ -75,6 +78,22 @@ void SimServer::Jobs::RunNext() {
 
 // ---- a start, once it is known who this is ----
 
+// A server whose segments all have one key moves on to the next: from plaintext
+// to a, to b, and back. Otherwise it resumes that conversion.
+static kv::Keyring NextKeys(const wal::FakeFileSystem& files) {
+  std::set<std::string> ids;
+  for (const std::string& path : files.Paths()) {
+    if (!path.ends_with(".wal")) continue;
+    const auto header = wal::DecodeSegmentHeader(files.Contents(path));
+    if (header.ok()) ids.insert(header->key_id);
+  }
+  const auto has = [&](char key) {
+    return ids.contains(test::OnlyKey(key).current_id());
+  };
+  if (has('a') && !has('-')) return test::Converting('a', 'b');
+  return has('b') ? test::Converting('b', '-') : test::Converting('-', 'a');
+}
+
 absl::StatusOr<std::unique_ptr<wal::Wal>> SimServer::OpenWal() {
   wal::WalOptions options;
   options.segment_bytes = world_->profile().segment_bytes;
@@ -84,6 +103,7 @@ absl::StatusOr<std::unique_ptr<wal::Wal>> SimServer::OpenWal() {
       upgraded_ ? wal::kFormatVersion : wal::kFormatVersion - 1;
   options.new_log_id = world_->random().Next() | 1;
   options.space = space().ledger();
+  if (world_->profile().encrypt) options.keys = NextKeys(disk_->files);
   return wal::Wal::Open(&disk_->files, "/wal", options);
 }
 

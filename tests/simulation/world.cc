@@ -27,6 +27,7 @@
 #include "tests/simulation/world_tight_disks.h"
 #include "tests/simulation/world_workload.h"
 #include "tests/support/history.h"
+#include "tests/support/nonce_watch.h"
 #include "tests/support/raft_describe.h"
 
 namespace kv739::world {
@@ -94,6 +95,8 @@ World::World(const Options& options, Profile profile)
                 faults_->OnStep(group, step, move);
               }}) {
   kv::StateMachine::checks_most_bytes = true;
+  if (profile_.encrypt && options.earlier == nullptr)
+    test::SeedSalts(options.seed);
   const int all = profile_.servers + profile_.later;
   file_.groups_per_five = static_cast<uint32_t>(profile_.groups_per_five);
   file_.hash_tags = profile_.hash_tags;

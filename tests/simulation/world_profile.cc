@@ -386,6 +386,7 @@ std::string Profile::Describe() const {
   std::string text =
       absl::StrCat(servers, "+", later, " servers, ", clients, "x", workers,
                    " clients, ", direct ? "direct" : "buffered", " log,");
+  if (encrypt) absl::StrAppend(&text, " encrypted,");
   if (leases) absl::StrAppend(&text, " leases,");
   if (scans) absl::StrAppend(&text, " scans,");
   if (gather_from > 0) {
@@ -509,6 +510,7 @@ Profile DrawProfile(const Options& options) {
   if (p.has(Fault::kReplace)) p.replace_after_ticks = replace;
   p.segment_bytes = random.Chance(1, 2) ? 64 << 10 : 256 << 10;
   p.direct = random.Chance(1, 2);
+  p.encrypt = options.encrypt;
   const auto deletes = static_cast<uint32_t>(random.Between(1, 30));
   const auto swaps = static_cast<uint32_t>(random.Between(5, 60));
   if (p.has(Fault::kDelete)) p.delete_percent = deletes;

@@ -173,7 +173,8 @@ struct Profile {
   bool leases = false;  // reads by lease
   bool scans = false;   // some reads are of a page of keys
   uint64_t segment_bytes = 256 << 10;
-  bool direct = true;  // writes are durable when they return
+  bool encrypt = false;  // each WAL is encrypted, rotated and decrypted in turn
+  bool direct = true;    // writes are durable when they return
   uint32_t gather_from = 0;
   uint32_t hold_back_ms = 0;
   uint64_t feed_keep_ms = 600'000;
@@ -201,6 +202,7 @@ struct Options {
   std::bitset<kFaults> without;  // kinds that are left out
   int clients = 0;               // at most; 0: as drawn
   World* earlier = nullptr;      // see world_new_cluster.h
+  bool encrypt = false;
 };
 
 Profile DrawProfile(const Options& options);

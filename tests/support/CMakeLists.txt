@@ -37,6 +37,15 @@ kv739_library(kv739_fake_disk fake_file_system.cc)
 kv739_no_exceptions(kv739_fake_disk)
 target_link_libraries(kv739_fake_disk PUBLIC kv739_wal)
 
+# Ends a test in which one key and nonce encrypt different bytes.
+kv739_library(kv739_nonce_watch nonce_watch.cc)
+kv739_no_exceptions(kv739_nonce_watch)
+target_link_libraries(kv739_nonce_watch PUBLIC OpenSSL::Crypto PkgConfig::XXHASH)
+foreach(name EVP_CipherInit_ex EVP_CipherUpdate EVP_CipherFinal_ex RAND_bytes)
+  target_link_options(kv739_nonce_watch INTERFACE
+    LINKER:--wrap=${name} LINKER:--undefined=__wrap_${name})
+endforeach()
+
 # A store in memory.
 kv739_library(kv739_memory_engine memory_engine.cc)
 kv739_no_exceptions(kv739_memory_engine)

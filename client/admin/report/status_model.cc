@@ -459,6 +459,17 @@ void AddServerProblems(ClusterView* view) {
   }
 }
 
+void AddEncryptionNotice(const ClusterAnswers& answers, ClusterView* view) {
+  std::set<std::string> states;
+  for (const ServerAnswer& server : answers.servers) {
+    if (server.status.ok()) states.insert(EncryptionStateName(server));
+  }
+  if (states.size() < 2) return;
+  view->notices.emplace_back(
+      "the servers differ in their state of encryption; see `kv739 encryption "
+      "status`");
+}
+
 // Several servers may report the same stranger.
 void AddWarnings(const ClusterAnswers& answers, ClusterView* view) {
   std::set<std::string> warnings;
@@ -518,6 +529,12 @@ void AddNamespaces(const ClusterAnswers& answers, ClusterView* view) {
 
 }  // namespace
 
+std::string EncryptionStateName(const ServerAnswer& server) {
+  if (!server.status.ok()) return "unknown";
+  if (server.response.encryption().converting()) return "converting";
+  return server.response.encryption().key_id().empty() ? "off" : "encrypted";
+}
+
 std::string NodeStateName(v1::NodeState state) {
   if (state == v1::LEFT) return "left";
   return state == v1::LEAVING ? "leaving" : "active";
@@ -573,6 +590,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.generation = answers.map->generation();
     AddServerProblems(&view);
     AddWarnings(answers, &view);
+    AddEncryptionNotice(answers, &view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {

@@ -195,6 +195,9 @@ struct ClusterView {
   bool NeedsAnotherLook() const;
 };
 
+// "off", "converting", "encrypted", or "unknown" without a response.
+std::string EncryptionStateName(const ServerAnswer& server);
+
 // "active", "leaving" or "left".
 std::string NodeStateName(v1::NodeState state);
 

@@ -1,9 +1,6 @@
 #include "client/backup/files/block_file.h"
 
-#include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
-#include <openssl/rand.h>
 #include <xxhash.h>
 #include <zstd.h>
 
@@ -11,43 +8,29 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/cipher.h"
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
 
 namespace kv739::backup {
 namespace {
 
+using kv::kKeyIdBytes;
+using kv::kSaltBytes;
+using kv::kTagBytes;
+
 constexpr absl::string_view kMagic = "kv739bak";
 constexpr size_t kFormatAt = 8;
 constexpr size_t kContentAt = 9;
 constexpr size_t kEncryptedAt = 10;
 constexpr size_t kPlainHeaderBytes = 11;
-constexpr size_t kKeyIdBytes = 8;
-constexpr size_t kSaltBytes = 32;
 constexpr size_t kCipherHeaderBytes =
     kPlainHeaderBytes + kKeyIdBytes + kSaltBytes;
-constexpr size_t kTagBytes = 16;
 constexpr size_t kChecksumBytes = 8;
 constexpr uint32_t kLastBlock = uint32_t{1} << 31;
 
-const unsigned char* Unsigned(absl::string_view bytes) {
-  return reinterpret_cast<const unsigned char*>(bytes.data());
-}
-unsigned char* Writable(char* bytes) {
-  return reinterpret_cast<unsigned char*>(bytes);
-}
-
-std::string Derive(const EncryptionKey& key, absl::string_view label) {
-  std::string out(kSha256Bytes, '\0');
-  KV739_KV_CHECK(
-      HMAC(EVP_sha256(), key.bytes.data(), static_cast<int>(key.bytes.size()),
-           Unsigned(label), label.size(), Writable(out.data()), nullptr),
-      "OpenSSL provides HMAC-SHA-256");
-  return out;
-}
-
 std::string KeyId(const EncryptionKey& key) {
-  return Derive(key, "kv739 backup key id").substr(0, kKeyIdBytes);
+  return key.Id("kv739 backup key id");
 }
 
 bool HasItsChecksum(absl::string_view file) {
@@ -59,70 +42,33 @@ bool HasItsChecksum(absl::string_view file) {
 
 }  // namespace
 
-// AES-256-GCM for the blocks of one file, in their order. Each file has its own
-// key, derived from a header with a random salt, so no nonce is used twice.
+// Encrypts the blocks of one file, in their order.
 class BlockCipher {
  public:
-  BlockCipher(const EncryptionKey& key, absl::string_view header, bool encrypt)
-      : context_(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free), header_(header) {
-    std::string derived = Derive(key, header);
-    KV739_KV_CHECK(context_ && EVP_CipherInit_ex(
-                                   context_.get(), EVP_aes_256_gcm(), nullptr,
-                                   Unsigned(derived), nullptr, encrypt) == 1,
-                   "OpenSSL provides AES-256-GCM");
-    OPENSSL_cleanse(derived.data(), derived.size());
-  }
+  BlockCipher(const EncryptionKey& key, absl::string_view header)
+      : cipher_(key, header), header_(header) {}
 
   // Both work in place. The tag follows the `size` bytes.
-  bool Encrypt(char* data, size_t size, bool last) {
-    return Transform(data, size, last) && Finish() &&
-           Tag(EVP_CTRL_GCM_GET_TAG, data + size);
+  void Encrypt(char* data, size_t size, bool last) {
+    cipher_.Encrypt({blocks_++, last}, header_, {data, size}, data);
   }
   bool Decrypt(char* data, size_t size, bool last) {
-    return Transform(data, size, last) &&
-           Tag(EVP_CTRL_GCM_SET_TAG, data + size) && Finish();
+    return cipher_.Decrypt({blocks_++, last}, header_, {data, size + kTagBytes},
+                           data);
   }
 
  private:
-  bool Transform(char* data, size_t size, bool last) {
-    std::string nonce;
-    kv::AppendFixed64(&nonce, blocks_++);
-    kv::AppendFixed32(&nonce, last ? 1 : 0);
-    int written = 0;
-    return EVP_CipherInit_ex(context_.get(), nullptr, nullptr, nullptr,
-                             Unsigned(nonce), -1) == 1 &&
-           EVP_CipherUpdate(context_.get(), nullptr, &written,
-                            Unsigned(header_),
-                            static_cast<int>(header_.size())) == 1 &&
-           EVP_CipherUpdate(context_.get(), Writable(data), &written,
-                            Writable(data), static_cast<int>(size)) == 1;
-  }
-  bool Tag(int operation, char* tag) {
-    return EVP_CIPHER_CTX_ctrl(context_.get(), operation, kTagBytes, tag) == 1;
-  }
-  bool Finish() {
-    unsigned char unused[EVP_MAX_BLOCK_LENGTH];
-    int written = 0;
-    return EVP_CipherFinal_ex(context_.get(), unused, &written) == 1;
-  }
-
-  std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)> context_;
+  const kv::FileCipher cipher_;
   const std::string header_;
   uint64_t blocks_ = 0;
 };
 
 std::string Sha256(absl::string_view bytes) {
   std::string out(kSha256Bytes, '\0');
-  KV739_KV_CHECK(EVP_Digest(bytes.data(), bytes.size(), Writable(out.data()),
+  KV739_KV_CHECK(EVP_Digest(bytes.data(), bytes.size(),
+                            reinterpret_cast<unsigned char*>(out.data()),
                             nullptr, EVP_sha256(), nullptr) == 1,
                  "OpenSSL provides SHA-256");
-  return out;
-}
-
-std::string RandomBytes(size_t count) {
-  std::string out(count, '\0');
-  KV739_KV_CHECK(RAND_bytes(Writable(out.data()), static_cast<int>(count)) == 1,
-                 "OpenSSL provides random bytes");
   return out;
 }
 
@@ -157,8 +103,8 @@ BlockWriter::BlockWriter(FileContent content,
   file_.push_back(static_cast<char>(content));
   file_.push_back(static_cast<char>(key.has_value()));
   if (!key) return;
-  absl::StrAppend(&file_, KeyId(*key), RandomBytes(kSaltBytes));
-  cipher_ = std::make_unique<BlockCipher>(*key, file_, /*encrypt=*/true);
+  absl::StrAppend(&file_, KeyId(*key), kv::RandomBytes(kSaltBytes));
+  cipher_ = std::make_unique<BlockCipher>(*key, file_);
 }
 
 BlockWriter::~BlockWriter() = default;
@@ -170,8 +116,7 @@ void BlockWriter::Append(absl::string_view block, bool last) {
                                block.size());
   KV739_KV_CHECK(!ZSTD_isError(size), "a block can be compressed");
   if (cipher_) {
-    KV739_KV_CHECK(cipher_->Encrypt(frame_.data(), size, last),
-                   "a block can be encrypted");
+    cipher_->Encrypt(frame_.data(), size, last);
     size += kTagBytes;
   }
   kv::AppendFixed32(&file_,
@@ -248,8 +193,7 @@ absl::Status BlockReader::OpenCipher(bool encrypted,
         "made with");
   }
   cipher_ = std::make_unique<BlockCipher>(
-      *key, absl::string_view(file_).substr(0, kCipherHeaderBytes),
-      /*encrypt=*/false);
+      *key, absl::string_view(file_).substr(0, kCipherHeaderBytes));
   return absl::OkStatus();
 }
 

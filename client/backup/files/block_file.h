@@ -33,7 +33,6 @@ inline constexpr size_t kSha256Bytes = 32;
 enum class FileContent : uint8_t { kManifest, kRecords, kNotice };
 
 std::string Sha256(absl::string_view bytes);
-std::string RandomBytes(size_t count);
 absl::Status CorruptFile(absl::string_view name, absl::string_view why);
 // Ends a file with the checksum of all that it has.
 void AppendFileChecksum(std::string* file);

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/block_file.h"
 #include "client/backup/files/record_reader.h"
+#include "kv/base/cipher.h"
 
 namespace kv739::backup {
 
@@ -162,7 +163,7 @@ Merge::Merge(Repository* repository, Storage* scratch, MergeInput input)
     : repository_(*repository),
       scratch_(*scratch),
       input_(std::move(input)),
-      scratch_prefix_("merge-" + absl::BytesToHexString(RandomBytes(8))) {
+      scratch_prefix_("merge-" + absl::BytesToHexString(kv::RandomBytes(8))) {
   for (MergeInput::EventFile& events : std::exchange(input_.events, {})) {
     Run& run = runs_.emplace_back();
     run.kind = Run::Kind::kEvents;

@@ -11,15 +11,13 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/base/cipher.h"
 #include "kv/base/item.h"
 #include "kv/base/types.h"
 
 namespace kv739::backup {
 
-// A key of AES-256.
-struct EncryptionKey {
-  std::string bytes;  // 32
-};
+using kv::EncryptionKey;
 
 // The views are not owned, and `ttl_ms` is not stored.
 struct Record : kv::ItemView {

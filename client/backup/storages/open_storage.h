@@ -1,5 +1,5 @@
-// What the backup program needs from outside: storage for a URL, scratch space
-// and the encryption key (docs/operating/backup_storage.md).
+// What the backup program needs from outside: storage for a URL and scratch
+// space (docs/operating/backup_storage.md).
 #ifndef KV739_CLIENT_BACKUP_STORAGES_OPEN_STORAGE_H_
 #define KV739_CLIENT_BACKUP_STORAGES_OPEN_STORAGE_H_
 
@@ -8,7 +8,6 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "client/backup/files/record_file.h"
 #include "client/backup/storage.h"
 
 namespace kv739::backup {
@@ -45,10 +44,6 @@ absl::StatusOr<std::unique_ptr<Storage>> OpenStorage(
 // A private directory in `parent` (empty: $TMPDIR or /tmp), created by the
 // first Put() and removed by the destructor. Nothing in it is synced.
 std::unique_ptr<Storage> NewScratchStorage(const std::string& parent);
-
-// The file holds 32 bytes: raw, as 64 hex digits or in base64. It may be a
-// pipe. INVALID_ARGUMENT otherwise, also if it cannot be read.
-absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path);
 
 }  // namespace kv739::backup
 

@@ -12,8 +12,8 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "client/backup/storages/secret_file.h"
 #include "client/backup/storages/storage_names.h"
+#include "kv/base/secret_file.h"
 
 namespace kv739::backup {
 namespace {
@@ -74,14 +74,14 @@ S3Credentials ParseProfile(absl::string_view text, absl::string_view profile) {
 
 absl::StatusOr<S3Credentials> CredentialsOfFile(const std::string& file,
                                                 const std::string& profile) {
-  const absl::StatusOr<std::string> text = ReadSecretFile(file);
+  const absl::StatusOr<std::string> text = kv::ReadSecretFile(file);
   if (!text.ok()) {
     return absl::PermissionDeniedError(
         absl::StrCat("cannot read the S3 credentials file ", file, ": ",
                      text.status().message()));
   }
   S3Credentials credentials =
-      ParseProfile(WithoutByteOrderMark(*text), profile);
+      ParseProfile(kv::WithoutByteOrderMark(*text), profile);
   if (credentials.key_id.empty() || credentials.secret.empty()) {
     return absl::PermissionDeniedError(absl::StrCat(
         "the S3 credentials file ", file,

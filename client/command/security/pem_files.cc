@@ -106,6 +106,18 @@ absl::Status WritePemFile(const std::string& path, const std::string& text,
   return absl::UnavailableError(absl::StrCat(path, ": ", strerror(error)));
 }
 
+absl::Status CreateSecretFile(const std::string& path,
+                              const std::string& text) {
+  const kv::Descriptor file(
+      open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  int error = file.get() < 0 ? errno : FillFile(file.get(), text, nullptr);
+  if (error == 0) error = SyncDirectoryOf(path);
+  if (error == 0) return absl::OkStatus();
+  if (file.get() >= 0) unlink(path.c_str());
+  return absl::UnavailableError(
+      absl::StrCat("cannot create ", path, ": ", strerror(error)));
+}
+
 DirectoryLock::DirectoryLock(const std::string& directory)
     : fd_(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
   if (fd_.get() >= 0) flock(fd_.get(), LOCK_EX);

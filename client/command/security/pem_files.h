@@ -1,4 +1,5 @@
-// The files of `kv739 cert`. Error messages name the file.
+// The files of `kv739 cert` and `kv739 encryption`. Error messages name the
+// file.
 #ifndef KV739_CLIENT_COMMAND_SECURITY_PEM_FILES_H_
 #define KV739_CLIENT_COMMAND_SECURITY_PEM_FILES_H_
 
@@ -21,6 +22,8 @@ absl::StatusOr<std::string> ReadOptionalPemFile(const std::string& path);
 // and a symbolic link to it stays; a new one gets `mode`. UNAVAILABLE.
 absl::Status WritePemFile(const std::string& path, const std::string& text,
                           mode_t mode);
+// Durably creates a file with mode 0600. It never overwrites one.
+absl::Status CreateSecretFile(const std::string& path, const std::string& text);
 
 // Serializes the commands that change one directory, so that no revocation is
 // lost. Does nothing if the directory cannot be opened or locked.

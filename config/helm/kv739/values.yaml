@@ -22,6 +22,15 @@ tlsSecret: ""
 # More names under which HTTP clients reach the servers, such as that of an Ingress.
 hostNames: []
 
+# Encryption at rest: see docs/operating/encryption.md.
+encryption:
+  # The Secret with the master keys. Empty: the volumes are not encrypted by kv739.
+  secret: ""
+  # The Secret's entry with the current key. Empty: encryption is being turned off.
+  key: key
+  # Its entry with the previous key, until `kv739 encryption status` succeeds.
+  oldKey: ""
+
 # The user and group of all pods, or "auto" if the platform assigns them, as OpenShift does.
 userId: 10739
 

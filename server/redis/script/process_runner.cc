@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/log_privacy.h"
 #include "server/log/logging.h"
 #include "server/redis/script/shebang.h"
 
@@ -18,6 +19,7 @@ constexpr absl::Duration kProcessStartTime = absl::Seconds(10);
 
 // At debug level, since it may contain values and comes again with each rerun.
 void LogForScript(absl::string_view text) {
+  if (kv::keys_hidden_from_logs) return;
   static server::LogLimit limit(1, server::Clock::Real(), /*burst=*/100);
   limit.Log(server::LogLevel::kDebug, "redis.log: ", Excerpt(text));
 }

@@ -22,11 +22,15 @@ kv739_tests(kv_store_tests PREFIX kv_
   TESTS store/engine_test.cc store/store_damage_test.cc store/store_faults_test.cc
     store/buffered_engine_test.cc store/direct_write_test.cc store/rocks_log_test.cc
     store/engine_full_disk_test.cc store/value_cache_test.cc store/rocks_disk_test.cc
-    store/cached_read_test.cc store/rocks_versions_test.cc
+    store/cached_read_test.cc store/rocks_versions_test.cc store/encryption_test.cc
   SECOND store/direct_write_test.cc store/engine_full_disk_test.cc
   APART store/buffered_engine_test.cc
   COVERS kv/store/
-  LIBS kv739_memory_engine kv739_test_process LABELS unit threads)
+  LIBS kv739_memory_engine kv739_test_process kv739_nonce_watch LABELS unit threads)
+kv739_encrypted_test(kv_encrypted_store_faults kv_store_tests long store_faults_test.cc
+  store_damage_test.cc direct_write_test.cc buffered_engine_test.cc cached_read_test.cc)
+kv739_encrypted_test(kv_encrypted_state kv_tests long state_machine_test.cc snapshot_test.cc
+  slot_move_test.cc scan_test.cc)
 
 kv739_label(threads kv_state_machine_test kv_scan_test kv_snapshot_test kv_slots_test
   kv_value_type_test kv_find_cluster_test kv_find_security_test kv_principal_test kv_stream_test

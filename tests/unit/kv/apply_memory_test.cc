@@ -157,6 +157,54 @@ TEST(SpilledTransaction, KeepsItsValuesInFiles) {
   EXPECT_TRUE(line.ends_with("(deleted)")) << line;
 }
 
+// Each kind of step meets a sealed value, and so do later entries of the batch.
+TEST(SpilledTransaction, SealedValuesGiveTheSameResults) {
+  const TempDir dir;
+  const std::string large = RandomBytes(50'000);
+  kv::Step touch{Action::kTouch, "touched"};
+  touch.options.Set(Option::kTtl, 5);
+  const std::vector<std::string> keys = {"touched",  "appended", "read",
+                                         "replaced", "deleted",  "compared"};
+  std::vector<kv::Step> puts;
+  std::vector<kv::Step> gets;
+  for (const std::string& key : keys) {
+    puts.push_back({Action::kPut, key, large + key});
+    gets.push_back({Action::kGet, key});
+  }
+  const Comparison same{.kind = Comparison::Kind::kValue,
+                        .key = "compared",
+                        .value = large + "compared"};
+  const std::vector<kv::Step> steps = {touch,
+                                       {Action::kAppend, "appended", "1"},
+                                       {Action::kGet, "read"},
+                                       {Action::kPut, "replaced", "new"},
+                                       {Action::kDelete, "deleted"}};
+  TestLog log;
+  log.Add(CommandOf(*TransactionRequest({{}, {puts}}), 0));
+  for (int round = 0; round < 2; ++round) {
+    log.Add(CommandOf(*TransactionRequest({{same}, {steps}}), 0));
+    log.Add(CommandOf(Request{{Action::kAppend, "appended", "2"}}, 0));
+  }
+  log.Add(CommandOf(*TransactionRequest({{}, {gets}}), 0));
+  const auto run = [&](bool seals) {
+    const auto engine =
+        NewBufferedEngine(NewMemoryEngine(), {.spill_bytes = 0,
+                                              .spill_directory = dir.path(),
+                                              .encrypts_spills = seals});
+    EXPECT_TRUE(StateMachine::Create(engine.get(), kGroup, ThreeVoters()).ok());
+    const auto machine = *StateMachine::Open(engine.get(), kGroup);
+    std::vector<ApplyResult> results;
+    EXPECT_TRUE(machine->Apply(log.entries(), &results).ok());
+    EXPECT_TRUE(machine->Get("appended")->value == large + "appended1212");
+    std::vector<std::string> seen;
+    for (const ApplyResult& result : results) seen.push_back(result.old_value);
+    for (const std::string& key : keys)
+      seen.push_back(machine->Get(key)->value);
+    return seen;
+  };
+  EXPECT_TRUE(run(true) == run(false));
+}
+
 TEST(SpillTest, BatchWithoutRoomWaitsUntilAllOfItFits) {
   uint64_t free_mib = 130;  // the floor is at 128
   SpaceLedger space([&] { return free_mib << 20; }, 256 << 20);

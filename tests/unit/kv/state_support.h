@@ -19,6 +19,7 @@
 #include "kv/state_machine.h"
 #include "kv/store/engine.h"
 #include "tests/support/memory_engine.h"
+#include "tests/support/test_keys.h"
 
 namespace kv739::kv {
 
@@ -47,6 +48,7 @@ inline EngineOptions SmallEngine() {
   EngineOptions options;
   options.write_buffer_bytes = 4 << 20;
   options.block_cache_bytes = 8 << 20;
+  options.keys = test::TestKeys();
   return options;
 }
 
@@ -133,6 +135,7 @@ class TestEngine {
     if (kind_ == Kind::kDirect) {
       buffer.direct_bytes = buffer.spill_bytes = 0;
       buffer.spill_directory = dir_->path();
+      buffer.encrypts_spills = test::TestsEncrypt();
     }
     engine_ = NewBufferedEngine(std::move(engine_), buffer);
   }

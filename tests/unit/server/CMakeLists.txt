@@ -75,9 +75,10 @@ kv739_warnings(kv739_wal_test_support)
 target_link_libraries(kv739_wal_test_support PUBLIC kv739_fake_disk)
 kv739_tests(wal_tests
   TESTS wal/wal_record_test.cc wal/wal_test.cc wal/wal_damage_test.cc wal/wal_crash_test.cc
-    wal/wal_thread_test.cc wal/wal_posix_test.cc
+    wal/wal_thread_test.cc wal/wal_posix_test.cc wal/wal_encryption_test.cc
   COVERS server/wal/
-  LIBS kv739_wal_test_support LABELS unit)
+  LIBS kv739_wal_test_support kv739_nonce_watch LABELS unit)
+kv739_encrypted_test(wal_encrypted_faults wal_tests unit wal_crash_test.cc wal_damage_test.cc)
 
 # Members, and what is said of them.
 kv739_tests(server_tests

@@ -9,6 +9,7 @@
 #include <gtest/gtest.h>
 #include <xxhash.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -30,6 +31,7 @@
 #include "server/wal/segment.h"
 #include "server/wal/wal.h"
 #include "tests/support/paths.h"
+#include "tests/support/test_keys.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -63,6 +65,10 @@ raft::GroupId GroupOf(const kv::ClusterMap& map) {
   return map.groups.back().id;
 }
 
+kv::Keyring KeysOfFormat(uint32_t format) {
+  return test::OnlyKey(format == wal::kEncryptedFormat ? 'a' : '-');
+}
+
 // What a server has on its disk, opened as server/join/storage.cc does it.
 struct Disk {
   std::unique_ptr<DataDirectory> directory;
@@ -72,7 +78,7 @@ struct Disk {
 
   absl::Status Open(const std::string& path, uint32_t format) {
     const kv::ClusterMap map = FirstMap();
-    auto opened = DataDirectory::Open(path);
+    auto opened = DataDirectory::Open(path, KeysOfFormat(format));
     if (!opened.ok()) return opened.status();
     directory = *std::move(opened);
     if (!directory->has_identity()) {
@@ -86,12 +92,14 @@ struct Disk {
     options.segment_bytes = kSegmentBytes;
     options.spare_segments = 0;
     options.direct = false;
-    options.format_version = format;
+    options.format_version = std::min(format, wal::kFormatVersion);
+    options.keys = directory->keys();
     auto log = wal::Wal::Open(wal::FileSystem::Posix(), directory->wal_path(),
                               options);
     if (!log.ok()) return log.status();
     wal = *std::move(log);
-    auto store = kv::OpenRocksEngine(directory->db_path(), {});
+    auto store =
+        kv::OpenRocksEngine(directory->db_path(), {.keys = directory->keys()});
     if (!store.ok()) return store.status();
     engine = *std::move(store);
     return absl::OkStatus();
@@ -159,7 +167,9 @@ void WriteFixture(const std::string& path, uint32_t format) {
     ASSERT_TRUE(disk.directory->MarkInitialized().ok());
     ASSERT_TRUE(
         disk.directory->CheckPeer(map.nodes[1].id, kPeerIncarnation).ok());
-    ASSERT_TRUE(WriteMapFile(disk.directory->map_path(), map).ok());
+    ASSERT_TRUE(
+        WriteMapFile(disk.directory->map_path(), map, KeysOfFormat(format))
+            .ok());
     const std::vector<raft::Entry> entries = Entries(group);
     for (size_t i = 0; i < entries.size(); i += 2) {
       wal::GroupWrite write;
@@ -208,6 +218,10 @@ class FormatTest : public ::testing::TestWithParam<uint32_t> {
     path_ = temp_.Sub("data");
     fs::copy(FixturePath(GetParam()), path_, fs::copy_options::recursive);
   }
+  // That the server writes from now on.
+  static uint32_t NewFormat() {
+    return std::max(GetParam(), wal::kFormatVersion);
+  }
 
   OuterTempDir temp_;
   std::string path_;
@@ -217,7 +231,7 @@ TEST_P(FormatTest, OpensWithEverythingInIt) {
   const kv::ClusterMap map = FirstMap();
   const raft::GroupId group = GroupOf(map);
   Disk disk;
-  absl::Status status = disk.Open(path_, wal::kFormatVersion);
+  absl::Status status = disk.Open(path_, NewFormat());
   ASSERT_TRUE(status.ok()) << status;
   EXPECT_EQ(disk.directory->identity().cluster_id, kCluster);
   EXPECT_EQ(disk.directory->identity().node, map.nodes[0].id);
@@ -230,7 +244,8 @@ TEST_P(FormatTest, OpensWithEverythingInIt) {
       disk.directory->CheckPeer(map.nodes[1].id, kPeerIncarnation).ok());
   EXPECT_FALSE(
       disk.directory->CheckPeer(map.nodes[1].id, kPeerIncarnation + 1).ok());
-  const auto saved = ReadMapFile(disk.directory->map_path());
+  const auto saved =
+      ReadMapFile(disk.directory->map_path(), disk.directory->keys());
   ASSERT_TRUE(saved.ok()) << saved.status();
   ASSERT_NE(*saved, nullptr);
   EXPECT_EQ(kv::EncodeClusterMap(**saved), kv::EncodeClusterMap(map));
@@ -291,7 +306,7 @@ TEST_P(FormatTest, OpensWithEverythingInIt) {
   ASSERT_TRUE(disk.wal->Append({write}).ok());
   replicas->clear();
   disk = Disk();
-  status = disk.Open(path_, wal::kFormatVersion);
+  status = disk.Open(path_, NewFormat());
   ASSERT_TRUE(status.ok()) << status;
   EXPECT_EQ(disk.wal->recovered().at(group).last_index, raft::Index(10));
 }
@@ -299,17 +314,17 @@ TEST_P(FormatTest, OpensWithEverythingInIt) {
 TEST_P(FormatTest, ANewerLogIsRefusedAndLeftAlone) {
   const std::string segment = path_ + "/wal/" + wal::SegmentName(1);
   std::string bytes = ReadText(segment);
-  bytes[8] = wal::kFormatVersion + 1;
+  bytes[8] = wal::kEncryptedFormat + 1;
   const uint64_t checksum = XXH3_64bits(bytes.data(), 48);
   std::memcpy(bytes.data() + 48, &checksum, sizeof(checksum));
   WriteText(segment, bytes);
   const auto before = FilesOf(path_);
   {
     Disk disk;
-    const absl::Status status = disk.Open(path_, wal::kFormatVersion);
+    const absl::Status status = disk.Open(path_, NewFormat());
     EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition) << status;
     EXPECT_THAT(std::string(status.message()),
-                HasSubstr(absl::StrCat("version ", wal::kFormatVersion + 1)));
+                HasSubstr(absl::StrCat("version ", wal::kEncryptedFormat + 1)));
     EXPECT_THAT(std::string(status.message()), HasSubstr("000000000001.wal"));
   }
   EXPECT_EQ(FilesOf(path_), before);
@@ -318,9 +333,9 @@ TEST_P(FormatTest, ANewerLogIsRefusedAndLeftAlone) {
 TEST_P(FormatTest, ANewerIdentityIsRefusedAndLeftAlone) {
   const std::string identity = path_ + "/identity";
   std::string text = ReadText(identity);
-  const size_t title = text.find("format 1");
+  const size_t title = text.find("format ");
   ASSERT_NE(title, std::string::npos) << text;
-  text.replace(title, 8, "format 2");
+  text.replace(title, 8, "format 3");
   text.resize(text.find("checksum"));
   absl::StrAppend(&text, "checksum ",
                   absl::StrCat(absl::Hex(XXH3_64bits(text.data(), text.size()),
@@ -330,16 +345,16 @@ TEST_P(FormatTest, ANewerIdentityIsRefusedAndLeftAlone) {
   const auto before = FilesOf(path_);
   {
     Disk disk;
-    const absl::Status status = disk.Open(path_, wal::kFormatVersion);
+    const absl::Status status = disk.Open(path_, NewFormat());
     EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition) << status;
-    EXPECT_THAT(std::string(status.message()), HasSubstr("format 2"));
+    EXPECT_THAT(std::string(status.message()), HasSubstr("format 3"));
   }
   EXPECT_EQ(FilesOf(path_), before);
 }
 
 INSTANTIATE_TEST_SUITE_P(Formats, FormatTest,
                          ::testing::Range(wal::kOldestFormat,
-                                          wal::kFormatVersion + 1));
+                                          wal::kEncryptedFormat + 1));
 
 }  // namespace
 }  // namespace kv739::server

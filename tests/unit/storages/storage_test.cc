@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
+#include "client/backup/files/record_file.h"
 #include "client/backup/storages/open_storage.h"
+#include "kv/base/secret_file.h"
 #include "tests/support/process.h"
 #include "tests/unit/storages/storage_contract.h"
 
@@ -156,7 +158,7 @@ TEST(StorageLocation, AnythingElseIsRejected) {
 absl::StatusOr<EncryptionKey> KeyOfText(const std::string& text) {
   const test::TempDir dir;
   test::WriteFile(dir.path() + "/key", text);
-  return ReadKeyFile(dir.path() + "/key");
+  return kv::ReadKeyFile(dir.path() + "/key");
 }
 
 TEST(KeyFile, EverySpellingGivesTheSameKey) {
@@ -190,7 +192,7 @@ TEST(KeyFile, AnythingElseIsRejected) {
   EXPECT_TRUE(Fails(KeyOfText(std::string(2 << 20, 'a')).status(),
                     StatusCode::kInvalidArgument, "larger than"));
   const test::TempDir dir;
-  EXPECT_TRUE(Fails(ReadKeyFile(dir.path() + "/key").status(),
+  EXPECT_TRUE(Fails(kv::ReadKeyFile(dir.path() + "/key").status(),
                     StatusCode::kInvalidArgument, "No such file"));
 }
 

@@ -6,6 +6,7 @@
 #include "client/backup/storages/open_storage.h"
 #include "client/command/backup/program/commands.h"
 #include "client/command/backup/program/stop_signal.h"
+#include "kv/base/secret_file.h"
 
 namespace kv739::command {
 namespace {
@@ -21,7 +22,7 @@ absl::Status WithFiles(FileCommand command, const BackupArguments& arguments,
   if (!storage.ok()) return storage.status();
   std::optional<backup::EncryptionKey> key;
   if (!arguments.key_file.empty()) {
-    auto read = backup::ReadKeyFile(arguments.key_file);
+    auto read = kv::ReadKeyFile(arguments.key_file);
     if (!read.ok()) return read.status();
     key = *std::move(read);
   }

@@ -73,11 +73,20 @@ containers:
       - {name: settings, mountPath: /etc/kv739/settings, readOnly: true}
       - {name: tls, mountPath: /etc/kv739/tls, readOnly: true}
       - {name: tmp, mountPath: /tmp}
+      {{- if (.Values.encryption).secret }}
+      - {name: encryption, mountPath: /etc/kv739/encryption, readOnly: true}
+      {{- end }}
 volumes:
   - name: settings
     configMap:
       name: {{ $name }}-settings
   {{- include "kv739.volumes" . | nindent 2 }}
+  {{- with (.Values.encryption).secret }}
+  - name: encryption
+    secret:
+      secretName: {{ quote . }}
+      defaultMode: 288  # 0440: a key that all users can read is rejected
+  {{- end }}
 {{- end }}
 
 {{/* Checks a memory limit, which is a Kubernetes quantity. */}}

@@ -7,6 +7,18 @@
 {{- fail (print "the chart sets " . " itself: use the values hostNames and tlsSecret instead") }}
 {{- end }}
 {{- end }}
+{{- $encryption := .Values.encryption | default dict }}
+{{- if and $encryption.oldKey (not $encryption.secret) }}
+{{- fail "encryption.oldKey needs encryption.secret" }}
+{{- end }}
+{{- if and $encryption.secret (not $encryption.key) (not $encryption.oldKey) }}
+{{- fail "encryption.secret needs encryption.key or encryption.oldKey" }}
+{{- end }}
+{{- range list "key_file" "old_key_file" }}
+{{- if and $encryption.secret (dig "encryption" . nil $.Values.settings) }}
+{{- fail (print "the chart sets encryption." . " itself: use the values encryption.key and encryption.oldKey instead") }}
+{{- end }}
+{{- end }}
 {{- range list "http" "metrics" "redis" }}
 {{- if dig . "port" nil $.Values.settings }}
 {{- fail (print "remove settings." . ".port: the probes and Services use the default ports") }}
@@ -29,6 +41,12 @@ data:
     tls.certificate: /etc/kv739/tls/tls.crt
     tls.key: /etc/kv739/tls/tls.key
     tls.revoked: /etc/kv739/tls/revoked.crl
+    {{- if and $encryption.secret $encryption.key }}
+    encryption.key_file: /etc/kv739/encryption/{{ $encryption.key }}
+    {{- end }}
+    {{- with $encryption.oldKey }}
+    encryption.old_key_file: /etc/kv739/encryption/{{ . }}
+    {{- end }}
     # The names of the Service {{ $name }} in the namespace {{ .Release.Namespace }}.
     http.name: [{{ join ", " $names }}{{ range .Values.hostNames }}, {{ quote . }}{{ end }}]
     {{- toYaml .Values.settings | nindent 4 }}

@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/store/engine.h"
 #include "rocksdb/env.h"
+#include "tests/support/test_keys.h"
 
 namespace kv739::kv {
 namespace {
@@ -35,7 +36,10 @@ int ReadBesideAModel(rocksdb::Env* env) {
       absl::StrCat(::testing::TempDir(), "/cached_read_", getpid());
   const absl::Cleanup remove = [&dir] { std::filesystem::remove_all(dir); };
   const std::unique_ptr<Engine> engine =
-      OpenRocksEngine(dir, {.block_cache_bytes = 8 << 20, .env = env}).value();
+      OpenRocksEngine(
+          dir,
+          {.block_cache_bytes = 8 << 20, .env = env, .keys = test::TestKeys()})
+          .value();
   std::mt19937 random(3);
   std::map<std::string, std::string> model;
   const auto some_key = [&random] { return absl::StrCat(random() % 300); };

@@ -304,6 +304,7 @@ TEST(Settings, PrintedSettingsParseToThemselves) {
   changed.tls_mode = "allow";
   changed.tls_ca = changed.tls_certificate = "/etc/a file.crt";
   changed.tls_key = changed.tls_revoked = "relative/file";
+  changed.encryption_key_file = changed.encryption_old_key_file = "/run/key";
   changed.log_level = "trace";
   changed.log_format = "json";
   const Settings defaults;

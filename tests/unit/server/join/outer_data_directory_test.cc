@@ -165,12 +165,12 @@ TEST(DataDirectory, SaysWhenAnotherVersionWroteIt) {
               HasSubstr("the wrong header"));
   const size_t title = text.find("format 1");
   ASSERT_NE(title, std::string::npos);
-  text = text.replace(title, 8, "format 2").substr(0, text.find("checksum"));
+  text = text.replace(title, 8, "format 3").substr(0, text.find("checksum"));
   text += absl::StrCat("checksum ",
                        FormatId(XXH3_64bits(text.data(), text.size())), "\n");
   const absl::Status newer = ParseIdentity(text, "p").status();
   EXPECT_EQ(newer.code(), absl::StatusCode::kFailedPrecondition);
-  EXPECT_THAT(Message(newer), HasSubstr("has format 2"));
+  EXPECT_THAT(Message(newer), HasSubstr("has format 3"));
 }
 
 // Programs that know of no levels refuse a file `peers` of format 2.

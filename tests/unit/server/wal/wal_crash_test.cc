@@ -11,6 +11,7 @@
 #include "server/wal/wal.h"
 #include "tests/support/fake_file_system.h"
 #include "tests/support/sanitizer.h"
+#include "tests/support/test_keys.h"
 #include "tests/support/wal_model.h"
 
 namespace kv739::wal {
@@ -28,6 +29,7 @@ WalOptions SmallOptions() {
   options.segment_bytes = 4 * kBlockBytes;
   options.cache_bytes = 2000;
   options.new_log_id = 739;
+  options.keys = test::TestKeys();
   return options;
 }
 

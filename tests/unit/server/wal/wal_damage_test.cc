@@ -16,6 +16,7 @@
 #include "server/wal/segment.h"
 #include "server/wal/wal.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/test_keys.h"
 #include "tests/support/wal_model.h"
 
 namespace kv739::wal {
@@ -29,12 +30,15 @@ using raft::Term;
 using ::testing::HasSubstr;
 
 constexpr uint64_t kLogId = 739;
-constexpr uint64_t kHeaderBytes = 48;  // of a segment, that are used
+const uint64_t kTag = test::TestsEncrypt() ? kv::kTagBytes : 0;
+// Of a segment, that are used.
+const uint64_t kHeaderBytes = test::TestsEncrypt() ? kKeyedBytes + 8 : 48;
 
 WalOptions Options(uint64_t blocks) {
   WalOptions options;
   options.segment_bytes = blocks * kBlockBytes;
   options.new_log_id = kLogId;
+  options.keys = test::TestKeys();
   return options;
 }
 
@@ -57,10 +61,10 @@ std::string SegmentPath(uint64_t number) {
 // The offsets at which a segment's records begin, and last where they end.
 std::vector<uint64_t> RecordOffsets(const std::string& bytes, uint64_t number) {
   std::vector<uint64_t> offsets = {kFirstRecord};
-  const Seal seal = SealOf({kLogId, number});
-  while (auto record =
-             DecodeRecord(absl::string_view(bytes).substr(offsets.back()),
-                          seal.At(offsets.back()))) {
+  const Seal seal =
+      SealOf({kLogId, number, 0, static_cast<uint32_t>(bytes[8])});
+  while (auto record = seal.Decode(
+             absl::string_view(bytes).substr(offsets.back()), offsets.back())) {
     offsets.push_back(offsets.back() + RecordBytes(record->payload.size()));
   }
   return offsets;
@@ -195,6 +199,7 @@ TEST_F(WalDamage, ANewestSegmentThatWasCutIsReported) {
 // Records with good checksums that no log of ours has: a number that would wrap
 // around, or an entry after a gap that must not be allocated.
 TEST_F(WalDamage, NumbersBeyondAllBoundsAreReported) {
+  options_.keys = {};  // the test forges records
   ASSERT_TRUE(Reopen().ok());
   Append(Write(1, 1, 1, 2, 10));
   wal_.reset();
@@ -247,7 +252,7 @@ TEST_F(WalDamage, EveryFlippedBitOfSyncedRecordsIsReported) {
       ++reported;
       fs_.SetContents(path, whole);
     };
-    for (uint64_t bit = 0; bit < 48 * 8; ++bit) check(bit);
+    for (uint64_t bit = 0; bit < kHeaderBytes * 8; ++bit) check(bit);
     // All bits of headers, every 13th of payloads.
     for (size_t r = 0; r + 1 + last_records < offsets.size(); ++r) {
       for (uint64_t at = offsets[r]; at < offsets[r + 1]; ++at) {
@@ -280,14 +285,14 @@ TEST_F(WalDamage, EveryFlippedBitOfSyncedRecordsIsReported) {
 // every run of `count` of them, each to the place of every other one. Records
 // here begin at sectors, so that what comes there is whole and looks right.
 void WalDamage::Misdirect(uint64_t count, uint64_t* reported) {
-  constexpr uint64_t kPayload = kSectorBytes - kRecordHeaderBytes;
+  const uint64_t payload = kSectorBytes - kRecordHeaderBytes - kTag;
   ASSERT_TRUE(Reopen().ok());
-  auto writes = Write(1, 1, 1, 1, kPayload - kRecordHeaderBytes - kVoteBytes);
+  auto writes = Write(1, 1, 1, 1, payload - RecordBytes(kVoteBytes + kTag));
   Append(writes);
   for (uint64_t i = 0; i < 9; ++i) {
-    writes = Write(1, 1, 2 + 2 * i, 2, kPayload);
+    writes = Write(1, 1, 2 + 2 * i, 2, payload);
     // An entry that nothing follows in its group would not be missed.
-    if (i == 2) writes.push_back(Write(2, 1, 1, 1, kPayload)[0]);
+    if (i == 2) writes.push_back(Write(2, 1, 1, 1, payload)[0]);
     for (GroupWrite& write : writes) write.hard_state.reset();
     Append(writes);
   }
@@ -362,6 +367,7 @@ TEST_F(WalDamage, MisdirectedBlocksAreNeverTakenForRecords) {
 
 // Format 1 knows the place of a record only by the write that it was of.
 TEST_F(WalDamage, Format1TakesNoRecordOfAnotherWrite) {
+  options_.keys = {};
   options_.format_version = 1;
   ASSERT_TRUE(Reopen().ok());
   constexpr uint64_t kPayload = kSectorBytes - kRecordHeaderBytes;
@@ -389,11 +395,13 @@ TEST_F(WalDamage, Format1TakesNoRecordOfAnotherWrite) {
 // A log of format 1 goes on in format 2, and its records move there.
 TEST_F(WalDamage, ALogOfFormat1GoesOn) {
   options_ = Options(3);
+  options_.keys = {};
   options_.format_version = 1;
   ASSERT_TRUE(Reopen().ok());
   for (uint64_t i = 0; i < 7; ++i) Append(Write(1, 1, 1 + 2 * i, 2, 700));
   EXPECT_EQ(fs_.Contents(SegmentPath(1))[8], 1);
   options_.format_version = kFormatVersion;
+  options_.keys.current = test::TestKeys().current;
   auto found = Reopen();
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_EQ(*found, Normalized(state_));
@@ -405,7 +413,7 @@ TEST_F(WalDamage, ALogOfFormat1GoesOn) {
   for (const std::string& path : fs_.Paths()) {
     if (path.ends_with(".wal")) newest = path;
   }
-  EXPECT_EQ(fs_.Contents(newest)[8], 2);
+  EXPECT_EQ(fs_.Contents(newest)[8], test::TestsEncrypt() ? 3 : 2);
   found = Reopen();
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_EQ(*found, Normalized(state_));
@@ -455,14 +463,14 @@ TEST_F(WalDamage, NewerFormatVersionIsRefused) {
   Append(Write(1, 1, 1, 1, 10));
   wal_.reset();
   std::string bytes = fs_.Contents(SegmentPath(1));
-  bytes[8] = kFormatVersion + 1;
+  bytes[8] = kEncryptedFormat + 1;
   const uint64_t checksum = XXH3_64bits(bytes.data(), 48);
   std::memcpy(bytes.data() + 48, &checksum, sizeof(checksum));
   fs_.SetContents(SegmentPath(1), bytes);
   const absl::Status status = Reopen().status();
   EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_THAT(status.message(),
-              HasSubstr(absl::StrCat("version ", kFormatVersion + 1)));
+              HasSubstr(absl::StrCat("version ", kEncryptedFormat + 1)));
 }
 
 // What a cut tail held never comes back, although its bytes are still in the

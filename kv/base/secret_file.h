@@ -1,13 +1,14 @@
 // Reads the small files that hold keys and credentials.
-#ifndef KV739_CLIENT_BACKUP_STORAGES_SECRET_FILE_H_
-#define KV739_CLIENT_BACKUP_STORAGES_SECRET_FILE_H_
+#ifndef KV739_KV_BASE_SECRET_FILE_H_
+#define KV739_KV_BASE_SECRET_FILE_H_
 
 #include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/base/cipher.h"
 
-namespace kv739::backup {
+namespace kv739::kv {
 
 // The file may be a pipe. An error has only the reason, without the path.
 absl::StatusOr<std::string> ReadSecretFile(const std::string& path);
@@ -16,6 +17,10 @@ absl::StatusOr<std::string> ReadSecretFile(const std::string& path);
 // plain ASCII.
 std::string WithoutByteOrderMark(absl::string_view text);
 
-}  // namespace kv739::backup
+// The file holds 32 bytes: raw, as 64 hex digits or in base64. It may be a
+// pipe. INVALID_ARGUMENT otherwise, also if it cannot be read.
+absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path);
 
-#endif  // KV739_CLIENT_BACKUP_STORAGES_SECRET_FILE_H_
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_BASE_SECRET_FILE_H_

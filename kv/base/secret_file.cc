@@ -1,41 +1,45 @@
+#include "kv/base/secret_file.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <optional>
-#include <string>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "client/backup/storages/open_storage.h"
-#include "client/backup/storages/secret_file.h"
+#include "kv/base/descriptor.h"
 #include "kv/base/text_encoding.h"
 
-namespace kv739::backup {
+namespace kv739::kv {
 namespace {
-
-constexpr size_t kKeyFileBytes = 32;
 
 std::optional<std::string> EncodedKey(absl::string_view file) {
   std::string text = WithoutByteOrderMark(file);
   absl::StripAsciiWhitespace(&text);
-  if (text.size() == 2 * kKeyFileBytes) {
+  if (text.size() == 2 * kCipherKeyBytes) {
     if (std::optional<std::string> key = DecodeHex(text)) return key;
   }
   std::string key;
   const bool decoded = absl::Base64Unescape(text, &key) ||
                        absl::WebSafeBase64Unescape(text, &key);
-  if (decoded && key.size() == kKeyFileBytes) return key;
+  if (decoded && key.size() == kCipherKeyBytes) return key;
   return std::nullopt;
 }
 
 std::optional<std::string> RawKey(absl::string_view file) {
-  if (file.size() >= kKeyFileBytes + 3) {
+  if (file.size() >= kCipherKeyBytes + 3) {
     absl::ConsumePrefix(&file, "\xef\xbb\xbf");
   }
-  if (file.size() < kKeyFileBytes) return std::nullopt;
-  const absl::string_view key = file.substr(0, kKeyFileBytes);
-  const absl::string_view rest = file.substr(kKeyFileBytes);
+  if (file.size() < kCipherKeyBytes) return std::nullopt;
+  const absl::string_view key = file.substr(0, kCipherKeyBytes);
+  const absl::string_view rest = file.substr(kCipherKeyBytes);
   if (!rest.empty() && rest != "\n" && rest != "\r\n") return std::nullopt;
   // A shorter line of text must not count its line end: an editor may change
   // that, and the backup would be lost.
@@ -50,6 +54,34 @@ std::optional<std::string> RawKey(absl::string_view file) {
 
 }  // namespace
 
+absl::StatusOr<std::string> ReadSecretFile(const std::string& path) {
+  constexpr size_t kLargest = 1 << 20;
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (file.get() < 0) return absl::InvalidArgumentError(std::strerror(errno));
+  std::string text;
+  while (text.size() <= kLargest) {
+    char buffer[4096];
+    const ssize_t count = ::read(file.get(), buffer, sizeof buffer);
+    if (count == 0) return text;
+    if (count > 0) {
+      text.append(buffer, count);
+    } else if (errno != EINTR) {
+      return absl::InvalidArgumentError(std::strerror(errno));
+    }
+  }
+  return absl::InvalidArgumentError("it is larger than 1 MiB");
+}
+
+std::string WithoutByteOrderMark(absl::string_view text) {
+  if (!absl::StartsWith(text, "\xff\xfe") &&
+      !absl::StartsWith(text, "\xfe\xff")) {
+    return std::string(absl::StripPrefix(text, "\xef\xbb\xbf"));
+  }
+  std::string narrow(text.substr(2));
+  std::erase(narrow, '\0');
+  return narrow;
+}
+
 absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path) {
   const absl::StatusOr<std::string> file = ReadSecretFile(path);
   if (!file.ok()) {
@@ -62,7 +94,7 @@ absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path) {
   return absl::InvalidArgumentError(absl::StrCat(
       "the key file ", path, " (", file->size(),
       " bytes) holds no key: expected 32 bytes, raw, as 64 hex digits or in "
-      "base64. For a new backup, create one with `openssl rand -hex 32`"));
+      "base64. Create a new key with `kv739 encryption keygen FILE`"));
 }
 
-}  // namespace kv739::backup
+}  // namespace kv739::kv
