@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "kv/base/log_privacy.h"
 #include "kv/base/page_key.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
@@ -518,7 +519,8 @@ void BatchAttempt::ReportLimit(Limit limit, const Job& job,
   shared_.services->count_limit(limit);
   const Call& call = job.calls.front();
   const size_t key = call.script != nullptr ? 3 : 1;
-  const bool has_key = key < call.arguments.size() &&
+  const bool has_key = !kv::keys_hidden_from_logs &&
+                       key < call.arguments.size() &&
                        (call.script == nullptr || call.arguments[2] != "0");
   static server::LogLimit log(60, server::Clock::Real(), /*burst=*/5);
   log.Log(server::LogLevel::kWarn, server::EventType::kServer,
