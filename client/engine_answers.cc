@@ -218,11 +218,15 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
     case kv::Code::kOverloaded:
     case kv::Code::kUnknown:
       // The server that runs it enforces its own limits. If that server hangs
-      // next, there must be time to ask its successor.
+      // next, there must be time to ask its successor. The longer the batch has
+      // run, the more a late response is worth waiting for.
       if (operation->last_subcode == kv::Subcode::kBatchIsRunning &&
           InDoubt(*operation)) {
-        operation->deadline =
-            std::max(operation->deadline, now_ + 2 * kFirstTryTimeout);
+        const Instant left = std::max<Instant>(operation->deadline - now_, 0);
+        const Instant more =
+            std::clamp(left + kFirstTryTimeout, 2 * kFirstTryTimeout,
+                       10 * kFirstTryTimeout);
+        operation->deadline = now_ + std::max(left, more);
       }
       operation->free_tries = 0;
       operation->free_hops = 0;

@@ -131,7 +131,7 @@ struct Settings {
   bool redis_scripts = true;
   uint32_t redis_timeout_ms = 1800;
   uint32_t redis_max_connections = 10'000;
-  uint32_t redis_script_timeout_ms = 10'000;
+  uint32_t redis_script_timeout_ms = 30'000;
   uint64_t redis_script_memory_bytes = 256 << 20;
   uint64_t redis_transaction_bytes = 256 << 20;
   // log:

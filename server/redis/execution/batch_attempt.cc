@@ -398,14 +398,30 @@ void BatchAttempt::Commit() {
     reservation_->Take(commit.first_key(), /*may_wait=*/false);
     reservation_->KeepAlive();
     TakeTime();
-    return CommitPieces(
-        SplitIntoPieces(std::move(commit), options_.piece_bytes), 0);
+    return Split(std::move(commit));
   }
   TransactionOptions options;
   if (reservation_) options.extension = reservation_->End();
   if (!options.extension && !commit.receipts.empty())
     options.extension.emplace();
   SendCommit(std::move(commit), std::move(options));
+}
+
+// This takes long, and so does freeing the keys, which are no longer needed.
+void BatchAttempt::Split(kv::Transaction commit) {
+  auto split = [this, self = shared_from_this(),
+                commit = std::move(commit)]() mutable {
+    auto pieces = SplitIntoPieces(std::move(commit), options_.piece_bytes);
+    workspace_.emplace(&fetched_, /*may_defer=*/false, &options_);
+    KeyStates().swap(fetched_);
+    backend_->Post(
+        [this, self = std::move(self), pieces = std::move(pieces)]() mutable {
+          CommitPieces(std::move(pieces), 0);
+        });
+  };
+  if (shared_.readers == nullptr) return split();
+  shared_.readers->Post(
+      [split = std::move(split)](ScriptRunner&) mutable { split(); });
 }
 
 // Nothing takes effect before the last piece, whatever becomes of the others.

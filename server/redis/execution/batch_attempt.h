@@ -70,6 +70,7 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt> {
   void OnFetchFailed(FetchedKeys fetched);
   bool AddReceipts(kv::Transaction* commit);
   void Commit();
+  void Split(kv::Transaction commit);
   void CommitPieces(std::vector<kv::Transaction> pieces, size_t next);
   void SendCommit(kv::Transaction commit, TransactionOptions options);
   void OnCommitted(TransactionOutcome outcome, bool has_receipts);

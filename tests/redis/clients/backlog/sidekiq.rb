@@ -4,6 +4,7 @@ require "sidekiq/api"
 require "sidekiq/scheduled"
 
 JOBS = 100_000
+Redis.silence_deprecations = true
 ENV["REDIS_URL"] = "redis://127.0.0.1:#{ARGV[0]}/14"
 
 def push(more)
@@ -15,10 +16,10 @@ end
 push({})
 push("at" => 1.0)
 # Its poller takes due jobs one at a time, so some show that the others do not stop it.
-poller = Thread.new { Sidekiq::Scheduled::Enq.new.enqueue_jobs }
-sleep 0.1 while poller.alive? && Sidekiq::Queue.new.size < JOBS + 2000
-poller.kill.join
-raise "due jobs do not move" if Sidekiq::Queue.new.size < JOBS + 2000
+poller = fork { Sidekiq::Scheduled::Enq.new.enqueue_jobs }
+sleep 0.1 while Sidekiq::Queue.new.size < JOBS + 2000
+Process.kill("KILL", poller)
+Process.wait(poller)
 
 Sidekiq.redis { |redis| redis.rename("schedule", "dead") }
 Sidekiq::DeadSet.new.kill(Sidekiq.dump_json("class" => "Note", "args" => [], "jid" => "1"),
