@@ -5,7 +5,7 @@ file(GLOB wal_sources CONFIGURE_DEPENDS wal/*.cc)
 kv739_library(kv739_wal ${wal_sources})
 kv739_unity(kv739_wal)
 kv739_no_exceptions(kv739_wal)
-target_link_libraries(kv739_wal PUBLIC kv739_raft kv739_ring kv739_space absl::status absl::statusor absl::strings
+target_link_libraries(kv739_wal PUBLIC kv739_raft kv739_space absl::status absl::statusor absl::strings
   absl::btree absl::flat_hash_map absl::any_invocable absl::synchronization PkgConfig::XXHASH Threads::Threads)
 
 file(GLOB http_sources CONFIGURE_DEPENDS http/*.cc)

@@ -85,10 +85,10 @@ class DecryptingTable : public rocksdb::FSRandomAccessFile {
   void Hint(AccessPattern pattern) override { file_->Hint(pattern); }
 
  private:
-  // A read from the page cache must not reach beyond the file.
+  // At least 1, or the read fails. A cached read must end within the file.
   size_t FrameBytesFor(uint64_t at, size_t size) const {
-    return std::min(FrameAt(at + size + kFrameContent - 1), end_) -
-           std::min(FrameAt(at), end_);
+    const uint64_t end = std::min(FrameAt(at + size + kFrameContent - 1), end_);
+    return std::max(end, FrameAt(at) + 1) - FrameAt(at);
   }
   IOStatus Decrypt(Slice frames, uint64_t at, size_t size, char* out,
                    Slice* result) const {

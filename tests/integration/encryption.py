@@ -34,7 +34,7 @@ import fixture
 from fixture import OPTIONS, Process, wait_for
 
 SMALL = """
-storage.wal_segment_bytes: 1MiB
+storage.wal_segment_bytes: 4MiB
 snapshot.entries: 100
 snapshot.trailing_entries: 10
 log.level: debug
@@ -118,7 +118,8 @@ class Planting(Case):
         cluster = self.cluster
         cluster.kv739("cert", "ca", "--dir", "certs")
         cluster.kv739("cert", "server", "127.0.0.1", "--dir", "certs")
-        cluster.kv739("cert", "user", "ann", "--role", "reader", "--dir", "certs")
+        cluster.kv739("cert", "user", "ann", "--role", "writer", "--prefix", "ann/",
+                      "--dir", "certs")
         self.more_settings = "tls.mode: allow\n" + "".join(
             f"tls.{name}: {self.home}/certs/{file}\n" for name, file in
             (("ca", "ca.crt"), ("certificate", "127.0.0.1.crt"), ("key", "127.0.0.1.key")))
@@ -165,7 +166,7 @@ class Planting(Case):
         with self.assertRaisesRegex(urllib.error.HTTPError, "421"):
             http(self.cluster.metrics_ports[0] + 1, "PUT", "/v1/kv/" + self.secret("logged path"),
                  "v", Host="unknown.example")
-        for line in (b'"who":"ann"', b'"what":"PUT /v1/kv'):
+        for line in (b'"what":"put"', b'"what":"PUT /v1/kv'):
             wait_for(f"{line!r} in access.log", lambda: any(
                 line in path.read_bytes() for path in self.home.glob("data/*/access.log")))
 
@@ -252,7 +253,7 @@ class RollingRestarts(Case):
                 yield
             finally:
                 done.set()
-        keys = self.cluster.kv739("scan", "--prefix", "load/").stdout.splitlines()
+        keys = self.cluster.kv739("scan", "load/").stdout.splitlines()
         self.assertEqual(len(keys), writes.result())
 
     def restart(self, server: int) -> None:

@@ -166,7 +166,7 @@ TEST(SpilledTransaction, SealedValuesGiveTheSameResults) {
   const std::vector<std::string> keys = {"touched",  "appended", "read",
                                          "replaced", "deleted",  "compared"};
   std::vector<kv::Step> puts;
-  std::vector<kv::Step> gets;
+  std::vector<kv::Step> gets = {{Action::kPut, "other", "a write"}};
   for (const std::string& key : keys) {
     puts.push_back({Action::kPut, key, large + key});
     gets.push_back({Action::kGet, key});

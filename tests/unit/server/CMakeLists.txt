@@ -78,7 +78,7 @@ kv739_tests(wal_tests
     wal/wal_thread_test.cc wal/wal_posix_test.cc wal/wal_encryption_test.cc
   COVERS server/wal/
   LIBS kv739_wal_test_support kv739_nonce_watch LABELS unit)
-kv739_encrypted_test(wal_encrypted_faults wal_tests unit wal_crash_test.cc wal_damage_test.cc)
+kv739_encrypted_test(wal_encrypted_faults wal_tests long wal_crash_test.cc wal_damage_test.cc)
 
 # Members, and what is said of them.
 kv739_tests(server_tests

@@ -169,7 +169,7 @@ TEST(WalEncryption, AnAlteredRecordWithARepairedChecksumIsCorrupt) {
 }
 
 TEST(WalEncryption, AConversionSurvivesACrashAtEveryOperation) {
-  for (const auto [from, to] : {std::pair('-', 'a'), {'a', 'b'}, {'b', '-'}}) {
+  for (const auto& [from, to] : {std::pair('-', 'a'), {'a', 'b'}, {'b', '-'}}) {
     for (const bool direct : {false, true}) {
       bool crashed = true;
       uint64_t crash = 1;
