@@ -35,6 +35,7 @@ from fixture import OPTIONS, Process, wait_for
 
 SMALL = """
 storage.wal_segment_bytes: 4MiB
+storage.disk_reserve_bytes: 16MiB
 snapshot.entries: 100
 snapshot.trailing_entries: 10
 log.level: debug
@@ -429,7 +430,7 @@ class ReleasedServers(SingleCase):
             server = self.cluster.spawn([program, "--cluster", self.cluster.config, "--listen",
                                          self.cluster.addresses[0], "--data", self.cluster.data(0)])
             self.assertEqual(server.wait(fixture.TIMEOUT_S), 3, server.output())
-            self.assertIn("identity has format 2", server.output())
+            self.assertRegex(server.output(), "identity .*format 2")
             self.assertTrue(files_in(self.data) == before, "the data directory has changed")
 
 

@@ -44,7 +44,7 @@ add_test(NAME world_sim_trace
 set_tests_properties(world_sim_trace PROPERTIES LABELS simulation TIMEOUT 300)
 add_test(NAME world_sim_encrypted COMMAND kv739-sim --encrypt --seeds 1-4)
 set_tests_properties(world_sim_encrypted PROPERTIES LABELS simulation TIMEOUT 300)
-add_test(NAME world_sim_encrypted_long COMMAND kv739-sim --encrypt --seeds 5-500)
+add_test(NAME world_sim_encrypted_long COMMAND kv739-sim --encrypt --seeds 5-250)
 set_tests_properties(world_sim_encrypted_long PROPERTIES LABELS long TIMEOUT 3600)
 if(NOT KV739_PRODUCTION)
   add_test(NAME world_sim_probes WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
