@@ -200,9 +200,8 @@ void WriteTo(const Generations& generations, Batch* batch) {
   }
 }
 
-// False if the record is none or a deletion. Unseals it.
-bool MakeReadable(RecordRef& record) {
-  if (!record || record->plain()) return static_cast<bool>(record);
+// For a record that is not plain. False if it is a deletion.
+[[gnu::noinline]] bool UnsealRecord(RecordRef& record) {
   if (record->sealed()) record = RecordRef::Unsealed(*record.get());
   return record->plain();
 }
@@ -274,7 +273,7 @@ class BufferedEngine : public Engine {
     CountReads(1);
     const BufferTable::Where where = table_.Find(hashed, &record);
     if (where == BufferTable::Where::kBelow) return cache_.Get(hashed, value);
-    if (!MakeReadable(record)) return false;
+    if (!record || !(record->plain() || UnsealRecord(record))) return false;
     value->assign(record->value().data(), record->value().size());
     return true;
   }
@@ -287,7 +286,7 @@ class BufferedEngine : public Engine {
     if (where == BufferTable::Where::kBelow) {
       return cache_.Get(key, value->copy());
     }
-    if (!MakeReadable(record)) return false;
+    if (!record || !(record->plain() || UnsealRecord(record))) return false;
     value->Pin(std::move(record));
     return true;
   }
@@ -390,7 +389,7 @@ class BufferedEngine : public Engine {
         continue;
       }
       read.done = true;
-      read.found = MakeReadable(record);
+      read.found = record && (record->plain() || UnsealRecord(record));
       if (read.found) read.value->Pin(std::move(record));
     }
     if (count > 0) cache_.ReadTogether({below.data(), count}, disk);

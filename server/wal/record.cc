@@ -56,10 +56,11 @@ bool Plausible(const char* in, uint64_t tag) {
   return std::memcmp(in + kReserved, kZeros, sizeof(kZeros)) == 0;
 }
 
-}  // namespace
-
-void EncodeRecord(const Record& record, uint64_t seed, char* out,
-                  const kv::FileCipher* cipher, uint64_t offset) {
+// Inlined, so that a plaintext record pays nothing for the cipher.
+[[gnu::always_inline]] inline void Encode(const Record& record, uint64_t seed,
+                                          char* out,
+                                          const kv::FileCipher* cipher,
+                                          uint64_t offset) {
   const uint64_t length = record.payload.size() + (cipher ? kv::kTagBytes : 0);
   const uint64_t size = RecordBytes(length);
   Store(out + size - kRecordAlignment, uint64_t{0});  // the padding
@@ -82,6 +83,17 @@ void EncodeRecord(const Record& record, uint64_t seed, char* out,
     std::memcpy(payload, record.payload.data(), record.payload.size());
   }
   Store(out + kChecksum, Checksum(out, size, seed));
+}
+
+}  // namespace
+
+void EncodeRecord(const Record& record, uint64_t seed, char* out) {
+  Encode(record, seed, out, nullptr, 0);
+}
+
+void EncryptRecord(const Record& record, uint64_t seed, char* out,
+                   const kv::FileCipher& cipher, uint64_t offset) {
+  Encode(record, seed, out, &cipher, offset);
 }
 
 std::optional<Record> DecodeRecord(absl::string_view bytes, uint64_t seed,

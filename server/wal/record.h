@@ -57,10 +57,11 @@ inline constexpr uint64_t RecordBytes(uint64_t payload_bytes) {
          ~(kRecordAlignment - 1);
 }
 
-// Writes RecordBytes(record.payload.size()) bytes to `out`. With a `cipher`,
-// the payload is encrypted for this `offset`, and is longer by the tag.
-void EncodeRecord(const Record& record, uint64_t seed, char* out,
-                  const kv::FileCipher* cipher = nullptr, uint64_t offset = 0);
+// Writes RecordBytes(record.payload.size()) bytes to `out`.
+void EncodeRecord(const Record& record, uint64_t seed, char* out);
+// The same at `offset` of an encrypted segment. The payload grows by the tag.
+void EncryptRecord(const Record& record, uint64_t seed, char* out,
+                   const kv::FileCipher& cipher, uint64_t offset);
 
 // The record that `bytes` begins with (more may follow), or none when they
 // are not a record of the segment with this seed. The payload points into

@@ -57,7 +57,6 @@ WalImpl::WalImpl(FileSystem* fs, std::string dir, const WalOptions& options,
       dir_(std::move(dir)),
       options_(options),
       log_id_(recovered.log_id),
-      tag_bytes_(options.keys.current ? kv::kTagBytes : 0),
       last_number_(
           recovered.segments.empty() ? 0 : recovered.segments.back()->number),
       last_end_(recovered.ends.empty() ? 0 : recovered.ends.back()),
@@ -103,7 +102,8 @@ absl::Status WalImpl::Append(absl::Span<const GroupWrite> writes) {
   }
   skipped_ = placed_.size();
   counted_.entries = counted_.rewritten_bytes = 0;
-  absl::Status status = EncodeAll(writes);
+  absl::Status status = options_.keys.current ? EncodeAll<true>(writes)
+                                              : EncodeAll<false>(writes);
   if (placed_.empty() && status.ok() && last_pending_ != 0 &&
       last_pending_ == last_number_) {
     // The newest segment is never freed, so a pending one needs a successor.
@@ -136,11 +136,12 @@ void WalImpl::TakeRewrites() {
 // Moved records come first: they were live before these writes, and a write
 // that voids one must stand behind it. A group's hard state comes before its
 // entries, so that no entry is ever found without its term and vote.
+template <bool kEncrypts>
 absl::Status WalImpl::EncodeAll(absl::Span<const GroupWrite> writes) {
   for (const Rewrite& rewrite : rewrites_) {
     Record record = rewrite.record;
     record.payload = rewrite.payload;
-    if (absl::Status s = Put(record); !s.ok()) return s;
+    if (absl::Status s = Put<kEncrypts>(record); !s.ok()) return s;
     counted_.rewritten_bytes += RecordBytes(record.payload.size());
   }
   for (size_t i = 0; i < writes.size(); ++i) {
@@ -155,7 +156,7 @@ absl::Status WalImpl::EncodeAll(absl::Span<const GroupWrite> writes) {
       // When the entries are torn off, those that they replace are there.
       record.index = std::min(write.hard_state->commit, commit_limits_[i]);
       record.payload = absl::string_view(vote, sizeof(vote));
-      if (absl::Status s = Put(record); !s.ok()) return s;
+      if (absl::Status s = Put<kEncrypts>(record); !s.ok()) return s;
     }
     record.kind = RecordKind::kEntry;
     for (const raft::Entry& entry : write.entries) {
@@ -163,7 +164,7 @@ absl::Status WalImpl::EncodeAll(absl::Span<const GroupWrite> writes) {
       record.term = entry.term;
       record.index = entry.index;
       record.payload = *entry.data;
-      if (absl::Status s = Put(record); !s.ok()) return s;
+      if (absl::Status s = Put<kEncrypts>(record); !s.ok()) return s;
     }
     counted_.entries += write.entries.size();
     record.payload = absl::string_view();
@@ -173,24 +174,26 @@ absl::Status WalImpl::EncodeAll(absl::Span<const GroupWrite> writes) {
           compactions_[i] == CompactionPlan::kDropsAll ? kFlagDropsAll : 0;
       record.term = write.compact->term;
       record.index = write.compact->index;
-      if (absl::Status s = Put(record); !s.ok()) return s;
+      if (absl::Status s = Put<kEncrypts>(record); !s.ok()) return s;
     }
     if (write.remove_group) {
       Record removal;
       removal.kind = RecordKind::kRemoval;
       removal.group = write.group;
-      if (absl::Status s = Put(removal); !s.ok()) return s;
+      if (absl::Status s = Put<kEncrypts>(removal); !s.ok()) return s;
     }
   }
   return absl::OkStatus();
 }
 
+template <bool kEncrypts>
 absl::Status WalImpl::Put(const Record& record) {
   if (skipped_ > 0) {
     --skipped_;
     return absl::OkStatus();
   }
-  const uint64_t length = record.payload.size() + tag_bytes_;
+  const uint64_t length =
+      record.payload.size() + (kEncrypts ? kv::kTagBytes : 0);
   const uint64_t size = RecordBytes(length);
   if (active_ == nullptr || buffer_.end() + size > active_->size ||
       LeavesReservedSegment()) {
@@ -206,9 +209,13 @@ absl::Status WalImpl::Put(const Record& record) {
   const uint64_t offset = buffer_.end();
   Record stamped = record;
   stamped.write_start = write_start_;
-  const std::optional<kv::FileCipher>& cipher = active_->cipher;
-  EncodeRecord(stamped, active_->seal.At(offset), buffer_.Extend(size),
-               cipher ? &*cipher : nullptr, offset);
+  const uint64_t seed = active_->seal.At(offset);
+  char* const out = buffer_.Extend(size);
+  if (const auto& cipher = active_->cipher; kEncrypts && cipher) {
+    EncryptRecord(stamped, seed, out, *cipher, offset);
+  } else {
+    EncodeRecord(stamped, seed, out);
+  }
   placed_.push_back({static_cast<uint32_t>(active_->number),
                      static_cast<uint32_t>(offset / kRecordAlignment),
                      static_cast<uint32_t>(length)});

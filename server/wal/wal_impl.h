@@ -80,7 +80,9 @@ class WalImpl : public Wal {
   /*[mu_]*/ raft::Term PlannedTermAt(absl::Span<const GroupWrite> writes,
                                      size_t i, raft::Index index) const;
   /*[mu_]*/ void TakeRewrites();
+  template <bool kEncrypts>
   absl::Status EncodeAll(absl::Span<const GroupWrite> writes);
+  template <bool kEncrypts>
   absl::Status Put(const Record& record);
   absl::Status Flush();
   absl::Status BeginSegment(uint64_t record_bytes);
@@ -115,7 +117,6 @@ class WalImpl : public Wal {
   const std::string dir_;
   const WalOptions options_;
   const uint64_t log_id_;
-  const uint64_t tag_bytes_;  // of each new record
   RecoveredGroups recovered_;
   uint64_t last_pending_ =
       0;  // the newest segment that was pending at the start

@@ -186,7 +186,7 @@ TEST(KeyFile, AnythingElseIsRejected) {
         std::string(33, '\x81'), std::string(63, 'a'), std::string(64, 'g'),
         std::string(128, 'a')}) {
     EXPECT_TRUE(Fails(KeyOfText(text).status(), StatusCode::kInvalidArgument,
-                      "openssl rand -hex 32"))
+                      "kv739 encryption keygen"))
         << text;
   }
   EXPECT_TRUE(Fails(KeyOfText(std::string(2 << 20, 'a')).status(),

@@ -182,8 +182,9 @@ class KeyedStore {
     auto opened =
         OpenRocksEngine(dir_.path() + "/db",
                         {.env = env_.get(), .space = space_, .keys = keys});
-    if (opened.ok()) engine = *std::move(opened);
-    return opened.status();
+    if (!opened.ok()) return opened.status();
+    engine = *std::move(opened);
+    return absl::OkStatus();
   }
   // Tables and manifests, by name.
   std::vector<std::string> DataFiles() const {

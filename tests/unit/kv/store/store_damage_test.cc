@@ -27,6 +27,8 @@
 
 #include "absl/strings/str_format.h"
 #include "kv/store/engine.h"
+#include "kv/store/rocks_encryption.h"
+#include "tests/support/test_keys.h"
 #include "tests/unit/kv/state_support.h"
 #include "tests/unit/kv/store/faulty_files.h"
 
@@ -57,6 +59,7 @@ class StoreMaker {
   StoreMaker(std::string dir, uint64_t seed)
       : dir_(std::move(dir)), random_(seed) {
     options_.create_if_missing = true;
+    options_.env = env_.get();
     options_.write_buffer_size = 1 << 20;
     options_.target_file_size_base = 24 << 10;
     options_.max_bytes_for_level_base = 96 << 10;
@@ -178,6 +181,9 @@ class StoreMaker {
 
   const std::string dir_;
   Random random_;
+  CompactionRoom room_{SpaceLedger::Unlimited()};
+  const std::unique_ptr<rocksdb::Env> env_ = rocksdb::NewCompositeEnv(
+      WithEncryption(rocksdb::FileSystem::Default(), test::TestKeys(), &room_));
   rocksdb::Options options_;
   rocksdb::WriteOptions write_;
   std::unique_ptr<rocksdb::DB> db_;
@@ -331,9 +337,11 @@ class StoreDamageTest : public ::testing::Test {
     }
     std::sort(files.begin(), files.end());
     const std::string& path = files[(*random)() % files.size()];
-    const uint64_t size = fs::file_size(path);
+    // Nothing reads the zeros in the header of an encrypted file.
+    const uint64_t first = test::TestsEncrypt() ? kFrameBytes : 0;
+    const uint64_t size = fs::file_size(path) - first;
     const uint64_t offset =
-        (*random)() % ((*random)() % 4 == 0 ? kBlockBytes : size);
+        first + (*random)() % ((*random)() % 4 == 0 ? kBlockBytes : size);
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
     file.seekg(offset);
     const char byte = static_cast<char>(file.get() ^ (1 << (*random)() % 8));

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -15,7 +16,9 @@
 #include "server/base/durable_file.h"
 #include "server/base/identity_file.h"
 #include "server/join/data_directory.h"
+#include "server/os/exit_code.h"
 #include "server/wal/wal.h"
+#include "tests/support/test_keys.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {
@@ -171,6 +174,45 @@ TEST(DataDirectory, SaysWhenAnotherVersionWroteIt) {
   const absl::Status newer = ParseIdentity(text, "p").status();
   EXPECT_EQ(newer.code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_THAT(Message(newer), HasSubstr("has format 3"));
+}
+
+TEST(DataDirectory, TheIdentityFollowsAConversion) {
+  const OuterTempDir temp;
+  const std::string path = temp.Sub("data");
+  const std::string recovery = path + "/recovery";
+  const std::string table = path + "/db/000001.sst";
+  ASSERT_TRUE(Open(path).ok());
+  WriteText(recovery, "a barrier");
+  const auto stored_as = [&] {
+    return DataDirectory::ReadIdentity(path).value().stored_as;
+  };
+  for (const auto& [from, to] : {std::pair('-', 'a'), {'a', 'b'}, {'b', '-'}}) {
+    WriteText(table, kv::EncryptFile(test::OnlyKey(from), "pending"));
+    auto directory =
+        DataDirectory::Open(path, test::Converting(from, to)).value();
+    EXPECT_EQ(stored_as(),
+              from == 'a' ? StoredAs::kEncrypted : StoredAs::kMixed);
+    EXPECT_EQ(ReadDataFile(recovery, 100, test::OnlyKey(to)).value(),
+              "a barrier");
+    EXPECT_EQ(ReadText(recovery) == "a barrier", to == '-');
+    directory->FollowConversion();
+    EXPECT_TRUE(directory->encryption().converting);
+    EXPECT_EQ(directory->encryption().pending_files, 1U);
+    EXPECT_EQ(directory->encryption().pending_bytes, fs::file_size(table));
+    fs::remove(table);
+    // No file is pending, but the conversion has not ended yet.
+    directory.reset();
+    EXPECT_EQ(ExitCodeOf(DataDirectory::Open(path).status()), kExitUsage);
+    EXPECT_FALSE(DataDirectory::Open(path, test::OnlyKey('a')).ok());
+    directory = DataDirectory::Open(path, test::Converting(from, to)).value();
+    ASSERT_TRUE(directory->SaveAddress(absl::StrCat("moved:", int{to})).ok());
+    directory->FollowConversion();
+    EXPECT_FALSE(directory->encryption().converting);
+    EXPECT_EQ(stored_as(),
+              to == '-' ? StoredAs::kPlaintext : StoredAs::kEncrypted);
+    EXPECT_EQ(DataDirectory::ReadIdentity(path)->address,
+              absl::StrCat("moved:", int{to}));
+  }
 }
 
 // Programs that know of no levels refuse a file `peers` of format 2.

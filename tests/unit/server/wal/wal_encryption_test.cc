@@ -50,8 +50,9 @@ class KeyedLog {
                              .cache_bytes = 0,
                              .new_log_id = 739,
                              .keys = keys});
-    if (opened.ok()) wal = *std::move(opened);
-    return opened.status();
+    if (!opened.ok()) return opened.status();
+    wal = *std::move(opened);
+    return absl::OkStatus();
   }
   GroupWrite NextWrite(uint64_t group) {
     GroupWrite write;
