@@ -34,7 +34,8 @@ import fixture
 from fixture import OPTIONS, Process, wait_for
 
 SMALL = """
-storage.wal_segment_bytes: 1MiB
+storage.wal_segment_bytes: 4MiB
+storage.disk_reserve_bytes: 16MiB
 snapshot.entries: 100
 snapshot.trailing_entries: 10
 log.level: debug
@@ -118,7 +119,8 @@ class Planting(Case):
         cluster = self.cluster
         cluster.kv739("cert", "ca", "--dir", "certs")
         cluster.kv739("cert", "server", "127.0.0.1", "--dir", "certs")
-        cluster.kv739("cert", "user", "ann", "--role", "reader", "--dir", "certs")
+        cluster.kv739("cert", "user", "ann", "--role", "writer", "--prefix", "ann/",
+                      "--dir", "certs")
         self.more_settings = "tls.mode: allow\n" + "".join(
             f"tls.{name}: {self.home}/certs/{file}\n" for name, file in
             (("ca", "ca.crt"), ("certificate", "127.0.0.1.crt"), ("key", "127.0.0.1.key")))
@@ -165,7 +167,7 @@ class Planting(Case):
         with self.assertRaisesRegex(urllib.error.HTTPError, "421"):
             http(self.cluster.metrics_ports[0] + 1, "PUT", "/v1/kv/" + self.secret("logged path"),
                  "v", Host="unknown.example")
-        for line in (b'"who":"ann"', b'"what":"PUT /v1/kv'):
+        for line in (b'"what":"put"', b'"what":"PUT /v1/kv'):
             wait_for(f"{line!r} in access.log", lambda: any(
                 line in path.read_bytes() for path in self.home.glob("data/*/access.log")))
 
@@ -252,7 +254,7 @@ class RollingRestarts(Case):
                 yield
             finally:
                 done.set()
-        keys = self.cluster.kv739("scan", "--prefix", "load/").stdout.splitlines()
+        keys = self.cluster.kv739("scan", "load/").stdout.splitlines()
         self.assertEqual(len(keys), writes.result())
 
     def restart(self, server: int) -> None:
@@ -428,7 +430,7 @@ class ReleasedServers(SingleCase):
             server = self.cluster.spawn([program, "--cluster", self.cluster.config, "--listen",
                                          self.cluster.addresses[0], "--data", self.cluster.data(0)])
             self.assertEqual(server.wait(fixture.TIMEOUT_S), 3, server.output())
-            self.assertIn("identity has format 2", server.output())
+            self.assertRegex(server.output(), "identity .*format 2")
             self.assertTrue(files_in(self.data) == before, "the data directory has changed")
 
 

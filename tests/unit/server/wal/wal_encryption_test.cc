@@ -50,8 +50,9 @@ class KeyedLog {
                              .cache_bytes = 0,
                              .new_log_id = 739,
                              .keys = keys});
-    if (opened.ok()) wal = *std::move(opened);
-    return opened.status();
+    if (!opened.ok()) return opened.status();
+    wal = *std::move(opened);
+    return absl::OkStatus();
   }
   GroupWrite NextWrite(uint64_t group) {
     GroupWrite write;
@@ -169,7 +170,7 @@ TEST(WalEncryption, AnAlteredRecordWithARepairedChecksumIsCorrupt) {
 }
 
 TEST(WalEncryption, AConversionSurvivesACrashAtEveryOperation) {
-  for (const auto [from, to] : {std::pair('-', 'a'), {'a', 'b'}, {'b', '-'}}) {
+  for (const auto& [from, to] : {std::pair('-', 'a'), {'a', 'b'}, {'b', '-'}}) {
     for (const bool direct : {false, true}) {
       bool crashed = true;
       uint64_t crash = 1;
