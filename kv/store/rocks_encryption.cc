@@ -221,6 +221,11 @@ class EncryptingFileSystem : public rocksdb::FileSystemWrapper {
     *file = std::make_unique<EncryptingFile>(std::move(*file), nullptr, false);
     return status;
   }
+  IOStatus NewRandomRWFile(const std::string& path, const FileOptions&,
+                           std::unique_ptr<rocksdb::FSRandomRWFile>*,
+                           Debug) override {
+    return IOStatus::NotSupported(path, "no frame is ever rewritten");
+  }
   // RocksDB truncates trash and its own empty WAL by their physical size.
   IOStatus GetFileSize(const std::string& path, Io io, uint64_t* size,
                        Debug debug) override {

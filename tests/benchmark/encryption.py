@@ -12,6 +12,7 @@ from pathlib import Path
 
 import fixture
 from pairs import COLUMNS, cell, loaded_cluster, measure_pair
+from ranges import run
 
 # Bytes of a value, and the number of keys: for each row of pairs.py, the lowest accepted ratio.
 TARGETS = {
@@ -36,6 +37,8 @@ def main() -> None:
             keyed = argparse.Namespace(**{**vars(options), "settings": home.settings})
             with (loaded_cluster(keyed, options.build) as encrypted,
                   loaded_cluster(options, options.build) as plain):
+                status = run([*encrypted.kv739, "--json", "encryption", "status"])
+                fixture.check('"encrypted"' in status, status)
                 for row, target in rows.items():
                     pairs = [measure_pair(encrypted, plain, row, n) for n in range(options.pairs)]
                     ratios = [[ours[column] / theirs[column] for ours, theirs in pairs]

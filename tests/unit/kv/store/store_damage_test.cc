@@ -411,8 +411,11 @@ TEST_F(StoreDamageTest, ACompactionOfADamagedFileLosesNoKey) {
   ForEachAtOnce(trials_, [&](int64_t number) {
     Trial trial(seed_ + number);
     SCOPED_TRACE(Damage(trial.dir.path(), &trial.random));
+    CompactionRoom room(SpaceLedger::Unlimited());
+    const auto env = rocksdb::NewCompositeEnv(
+        WithEncryption(trial.files, test::TestKeys(), &room));
     rocksdb::Options options;
-    options.env = trial.env.get();
+    options.env = env.get();
     options.disable_auto_compactions = true;
     options.target_file_size_base = 24 << 10;
     rocksdb::DB* raw = nullptr;
