@@ -75,6 +75,11 @@ void NodeStorage::LookAfter() const {
         "enlarge the disk"));
   }
   RestartIfOutOfSpace(opened_.engine->background_error());
+  // An idle server must not wait for a write to find that its store has failed.
+  if (!opened_.engine->background_error().ok() && !identity_->HasOnlyCopy()) {
+    EndDamagedStore(opened_.engine.get(), identity_->directory(),
+                    /*only_copy=*/false);
+  }
   resources_->LookAtDisk();
   identity_->directory()->FollowConversion();
 }

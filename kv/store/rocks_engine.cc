@@ -218,6 +218,8 @@ class RocksEngine : public Engine {
     absl::Status error = errors_->error();
     if (!error.ok()) return error;
     const absl::StatusOr<Garbage> garbage = EstimateGarbage(*NewView());
+    // The compaction itself would stop the store at that block.
+    if (absl::IsDataLoss(garbage.status())) errors_->Set(garbage.status());
     if (!garbage.ok()) return garbage.status();
     const auto live_bytes = static_cast<uint64_t>(
         (1 - garbage->share) * static_cast<double>(file_bytes()));

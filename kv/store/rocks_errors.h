@@ -38,6 +38,7 @@ class RocksErrors : public rocksdb::EventListener {
 
   // ABORTED: the disk works again, and the store must be opened anew.
   absl::Status error() const;
+  void Set(absl::Status status);
 
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason,
                          rocksdb::Status* status) override;
@@ -52,8 +53,6 @@ class RocksErrors : public rocksdb::EventListener {
                              const rocksdb::CompactionJobInfo& info) override;
 
  private:
-  void Set(absl::Status status);
-
   const std::shared_ptr<CompactionRoom> room_;
   std::atomic<bool> failed_{false};  // spares Apply the lock
   mutable std::mutex mutex_;         // guards what follows

@@ -305,7 +305,8 @@ std::vector<Setting> MakeTable() {
     {"redis", "script_memory_bytes", Number(&S::redis_script_memory_bytes, Unit::kBytes, kMiB, 4 * kGiB),
      "A Lua script that needs more memory than this gets an error."},
     {"redis", "transaction_bytes", Number(&S::redis_transaction_bytes, Unit::kBytes, 16 * kMiB, 2 * kGiB),
-     "How much one command, EXEC or script may write. The largest one needs up to 8 times as much memory."},
+     "How much one command, EXEC or script may write. The largest one needs up to\n"
+     "8 times as much memory."},
 
     {"log", "level", ChoiceSetting{&S::log_level, kLogLevels},
      "Minimum severity of the messages to log."},

@@ -9,6 +9,8 @@
 #include <system_error>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/descriptor.h"
@@ -81,13 +83,26 @@ absl::Status CheckKeyIds(const std::string& dir, const kv::Keyring& keys) {
 std::string ReadMasterKey(const std::string& path, const std::string& dir,
                           std::optional<kv::EncryptionKey>* out) {
   if (path.empty()) return "";
+  const auto is_hex = [](absl::string_view text) {
+    return absl::c_all_of(text, absl::ascii_isxdigit);
+  };
   const absl::StatusOr<kv::EncryptionKey> key = kv::ReadKeyFile(path);
+  if (!key.ok() && path.size() == 2 * kv::kCipherKeyBytes && is_hex(path)) {
+    return "it must name the key's file, not hold the key";
+  }
   if (!key.ok()) return std::string(key.status().message());
+  // The start of a key in hexadecimal can pass for a raw key, or for base64.
+  const std::string file = kv::ReadSecretFile(path).value_or("");
+  const absl::string_view text = absl::StripAsciiWhitespace(file);
+  if ((is_hex(text) && text.size() < 2 * kv::kCipherKeyBytes) ||
+      key->bytes.find_first_not_of('\0') == std::string::npos) {
+    return path + " holds only a part of a key; copy the whole file";
+  }
   std::error_code error;
-  if ((fs::status(path, error).permissions() & fs::perms::others_read) !=
-      fs::perms::none) {
-    return absl::StrCat("every user can read ", path,
-                        "; run `chmod o-r` on it");
+  if ((fs::status(path, error).permissions() &
+       (fs::perms::others_read | fs::perms::others_write)) != fs::perms::none) {
+    return absl::StrCat("every user can read or write ", path,
+                        "; run `chmod o-rw` on it");
   }
   for (fs::path at = fs::canonical(path, error); at.has_relative_path();) {
     if (!fs::equivalent(at = at.parent_path(), dir, error)) continue;

@@ -280,6 +280,9 @@ class RollingRestarts(Case):
             self.convert("a", servers=(1, 2))
             cluster.settings.write_text(self.settings("b", old="a"))
             self.convert("b")
+            for key, code in (("a", 4), ("b", 0)):
+                self.assertEqual(cluster.kv739("encryption", "status", "--key-id", self.ids[key],
+                                               may_fail=True).returncode, code)
             self.repair()
             cluster.settings.write_text(self.settings(old="b"))
             self.convert("")
@@ -388,6 +391,11 @@ class Refusals(SingleCase):
         (self.home / "link").symlink_to(self.data / "db/key")
         self.expect_refusal(self.settings("link"), 2, "inside the data directory")
         (self.data / "db/key").unlink()
+        text = (self.home / "a").read_text()
+        for part in (text[:32], text[:43], "\0" * 32):
+            (self.home / "b").write_text(part)
+            self.expect_refusal(self.settings("b"), 2, "only a part of a key")
+        self.expect_refusal(f"encryption.key_file: '{text.strip()}'\n", 2, "not hold the key")
         (self.home / "a").chmod(0o644)
         self.expect_refusal(self.settings("a"), 2, "every user can read")
         (self.home / "a").chmod(0o440)

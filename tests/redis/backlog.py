@@ -95,18 +95,21 @@ class Backlog(fixture.Case):
 
     def test_a_full_disk_accepts_a_script_that_only_removes(self) -> None:
         add_waiting_jobs(self.start(), OPTIONS.jobs)
-        self.cluster.kill(0)
+        self.cluster.kill(0, 1, 2)
         self.cluster.settings.write_text("storage.disk_reserve_bytes: 1024GiB\n")
-        self.cluster.launch(0).wait_for_redis(self.cluster.redis_ports[0])
+        for n, port in enumerate(self.cluster.redis_ports):
+            self.cluster.launch(n).wait_for_redis(port)
         client = self.connect(0)
         wait_for("a full disk", lambda: "OOM" in repr(client.call("SET", "k", 1)))
         self.assertEqual(client.call("EVAL", DRAIN, 1, "wait"), OPTIONS.jobs)
         self.assertEqual(client.call("EXISTS", "wait", "job:0"), 0)
 
     def test_a_limit_is_named_logged_and_counted(self) -> None:
-        client = self.start("redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "
-                               "script_memory_bytes: 8MiB}\n")
-        (metrics,), (server,) = self.cluster.metrics_ports, self.cluster.servers.values()
+        self.start("redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "
+                   "script_memory_bytes: 8MiB}\n")
+        leader = self.cluster.leaders()[0]
+        client, metrics = self.connect(leader), self.cluster.metrics_ports[leader]
+        server = self.cluster.servers[self.cluster.address(leader)]
         scripts = {
             "time": ("script_timeout_ms", "while true do end"),
             "memory": ("script_memory_bytes", "return #string.rep('x', 2e7)"),
@@ -120,6 +123,9 @@ class Backlog(fixture.Case):
                 self.assertIn(b'kv739_redis_limit_errors_total{limit="%s"} 1' % limit.encode(),
                               page.read())
         self.assertEqual(client.call("EXISTS", 1), 0)
+        replies = client.pipeline(("MULTI",), *[("SET", "k", b"v" * 1_000_000)] * 22, ("EXEC",))
+        self.assertEqual(replies[-1].code, "EXECABORT")
+        server.says("a Redis transaction has ended at a limit")
 
 
 if __name__ == "__main__":

@@ -46,7 +46,8 @@ class OtherClients(WithSentinels):
     def test_ioredis_ruby_redis_and_go_redis_move(self) -> None:
         sources, home = Path(__file__).parent / "sentinel_clients", self.cluster.home
         (home / "node_modules").symlink_to(fixture.ROOT / ".local/redis-clients/node_modules")
-        subprocess.run(["go", "build", "-o", home / "go_redis", sources / "go_redis.go"], check=True,
+        subprocess.run(["go", "build", "-o", home / "go_redis", sources / "go_redis.go"],
+                       check=True,
                        env=os.environ | {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"})
         clients = [
             self.enterContext(subprocess.Popen(

@@ -25,7 +25,7 @@ int EncryptionKeygen(Context& context, const std::string& path) {
   return kOk;
 }
 
-int EncryptionStatus(Context& context) {
+int EncryptionStatus(Context& context, const std::string& key_id) {
   Survey cluster;
   if (const int code = FetchMap(context, &cluster)) return code;
   Table table({{"SERVER"}, {"STATE"}, {"KEY ID"}, {"PENDING FILES"}, {"SIZE"}});
@@ -36,7 +36,7 @@ int EncryptionStatus(Context& context) {
     if (cluster.view.servers[n].membership == "left") continue;
     const std::string state = admin::EncryptionStateName(server);
     const v1::Encryption& said = server.response.encryption();
-    states.insert(state);
+    states.insert(key_id.empty() || said.key_id() == key_id ? state : "");
     table.Add({server.address, state, said.key_id(),
                absl::StrCat(said.pending_files()),
                Bytes(static_cast<double>(said.pending_bytes()))});
@@ -64,9 +64,13 @@ void AddEncryption(Command* app) {
             [path](Context& c) { return EncryptionKeygen(c, *path); })
       ->add_option("FILE", *path, "New file for the key")
       ->required();
-  encryption->Add("status",
-                  "Show each server's state (exit status 4 until all agree)",
-                  {"kv739 encryption status"}, EncryptionStatus);
+  auto* const id = app->Keep<std::string>();
+  encryption
+      ->Add("status",
+            "Show each server's state (exit status 4 until all agree)",
+            {"kv739 encryption status"},
+            [id](Context& c) { return EncryptionStatus(c, *id); })
+      ->add_option("--key-id", *id, "Also require this key on all servers");
 }
 
 }  // namespace kv739::command

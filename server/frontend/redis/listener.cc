@@ -137,7 +137,12 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   services_.count_unknown = [counts = counts_](absl::string_view name) {
     counts->AddUnknown(name);
   };
-  services_.count_limit = [counts = counts_](Limit limit) {
+  services_.report_limit = [counts = counts_](Limit limit,
+                                              absl::string_view job,
+                                              absl::string_view error) {
+    static server::LogLimit log(60, server::Clock::Real(), /*burst=*/5);
+    log.Log(server::LogLevel::kWarn, server::EventType::kServer, job,
+            " has ended at a limit: ", error);
     ++counts->limit_errors[static_cast<size_t>(limit)];
   };
   Listen();

@@ -31,20 +31,21 @@ class HeldElements {
         ttl_ms_(c->keys().ReadTtl(root_)) {}
 
   // Those whose server has had enough time to deliver them, as many as fit into
-  // a small commit.
+  // one transaction, even if each of them changes pages of its own.
   void PutBackOverdue(ValueType type) {
     if (all_ == nullptr || now() < kHeldMs) return;
     const uint64_t overdue = all_->UpperBound(
         Collection::kMain, kv::StreamId{now() - kHeldMs, UINT64_MAX}.Order());
-    constexpr uint64_t kMostElements = 1000;
-    constexpr size_t kMostBytes = 1 << 20;
+    const uint64_t most_elements =
+        c_.keys().max_written_bytes() / (4 * kv::kPageBytes);
+    const size_t most_bytes = c_.keys().max_written_bytes() / 8;
     uint64_t count = 0;
     size_t bytes = 0;
-    all_->Visit({.count = std::min(overdue, kMostElements)},
+    all_->Visit({.count = std::min(overdue, most_elements)},
                 [&](absl::string_view order, absl::string_view element) {
                   ++count;
                   if (TypeOfHeld(order) == type) bytes += element.size();
-                  return bytes < kMostBytes;
+                  return bytes < most_bytes;
                 });
     while (count-- > 0) {
       if (TypeOfHeld(all_->OrderAt(count)) == type) PutBack(count);

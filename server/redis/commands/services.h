@@ -73,7 +73,10 @@ struct Services {
   // Counts an unknown command, or "command|subcommand". Any thread.
   std::function<void(absl::string_view name)> count_unknown =
       [](absl::string_view) {};
-  std::function<void(Limit)> count_limit = [](Limit) {};
+  // Counts and logs that a job has ended at a limit, because its application
+  // may ignore the error and try again for ever.
+  std::function<void(Limit, absl::string_view job, absl::string_view error)>
+      report_limit = [](auto...) {};
 
   struct Sentinel {
     std::function<bool()> is_ready = [] { return true; };  // this server

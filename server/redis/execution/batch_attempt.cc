@@ -12,7 +12,6 @@
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/base/notification.h"
-#include "server/log/logging.h"
 #include "server/redis/execution/direct_reads.h"
 #include "server/redis/execution/pieces.h"
 #include "server/redis/script/script_batch.h"
@@ -529,22 +528,20 @@ void BatchAttempt::ReplyFromResults() {
                [this, self = shared_from_this()] { ReplyFromResults(); });
 }
 
-// The application may ignore the error, and try the same job for ever.
 void BatchAttempt::ReportLimit(Limit limit, const Job& job,
                                absl::string_view error) const {
-  shared_.services->count_limit(limit);
   const Call& call = job.calls.front();
   const size_t key = call.script != nullptr ? 3 : 1;
   const bool has_key = !kv::keys_hidden_from_logs &&
                        key < call.arguments.size() &&
                        (call.script == nullptr || call.arguments[2] != "0");
-  static server::LogLimit log(60, server::Clock::Real(), /*burst=*/5);
-  log.Log(server::LogLevel::kWarn, server::EventType::kServer,
-          call.script != nullptr ? "Redis script " + call.script->sha
-                                 : "a Redis command or EXEC",
-          has_key ? " on the key " + Excerpt(call.arguments[key]) : "",
-          " has ended at a limit: ",
-          absl::StripPrefix(absl::StripAsciiWhitespace(error), "-ERR "));
+  std::string name = call.script != nullptr ? "Redis script " + call.script->sha
+                                            : "a Redis command or EXEC";
+  if (has_key)
+    absl::StrAppend(&name, " on the key ", Excerpt(call.arguments[key]));
+  shared_.services->report_limit(
+      limit, name,
+      absl::StripPrefix(absl::StripAsciiWhitespace(error), "-ERR "));
 }
 
 void BatchAttempt::EndWithReplies(std::vector<std::string> replies) {

@@ -46,7 +46,7 @@ constexpr uint8_t kWhiteMarks = 3;
 
 }  // namespace
 
-// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming)
+// NOLINTBEGIN(*-reserved-identifier,readability-identifier-naming)
 extern "C" {
 void* __real_luaS_newlstr(lua_State* lua, const char* bytes, size_t size);
 void* luaM_realloc_(lua_State* lua, void* block, size_t old_size, size_t size);
@@ -81,6 +81,6 @@ void luaS_resize(lua_State* lua, int bucket_count);
   return added;
 }
 }
-// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
+// NOLINTEND(*-reserved-identifier,readability-identifier-naming)
 
 }  // namespace kv739::redis

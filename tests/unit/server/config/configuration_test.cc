@@ -317,8 +317,11 @@ TEST_F(ConfigurationTest, DefaultsStayWithoutALimitAndUnderALargeOne) {
   for (const MemoryBudget memory : {MemoryBudget{512 * kMebibyte, false},
                                     MemoryBudget{2048 * kMebibyte, true}}) {
     Configuration found = *Load({"--print-settings"});
+    // These two need more memory than the others.
+    found.places["redis.transaction_bytes"] = "";
+    found.places["redis.script_memory_bytes"] = "";
     FitDefaultsTo(memory, &found);
-    EXPECT_EQ(found.ToYaml(), Settings().ToYaml());
+    EXPECT_EQ(found.settings.ToYaml(), Settings().ToYaml());
   }
 }
 
