@@ -292,6 +292,23 @@ class RollingRestarts(Case):
         code, servers = self.encryption()
         self.assertEqual((code, [one["state"] for one in servers]), (4, ["off", "off", "unknown"]))
 
+    def test_an_idle_server_repairs_a_block_that_stops_its_conversion(self) -> None:
+        cluster = self.cluster
+        cluster.configure(3)
+        cluster.settings.write_text(self.settings("a"))
+        cluster.start()
+        for n in range(40):
+            cluster.kv739("put", f"key{n}", random.randbytes(10_000).hex())
+        self.assertEqual(cluster.servers.pop(cluster.addresses[2]).stop(), 0)
+        table = max(cluster.data(2).glob("db/*.sst"), key=lambda path: path.stat().st_size)
+        content = bytearray(table.read_bytes())
+        content[len(content) // 2] ^= 1
+        table.write_bytes(content)
+        cluster.settings.write_text(self.settings("b", old="a"))
+        cluster.launch(2).says("fails authentication").says("quarantined")
+        shutil.rmtree(cluster.data(2) / "damaged")
+        wait_for("the conversion", lambda: self.encryption()[1][2]["state"] == "encrypted")
+
     def convert(self, key: str, servers: tuple[int, ...] = (0, 1, 2)) -> None:
         for server in servers:
             self.restart(server)

@@ -70,7 +70,8 @@ void AddEncryption(Command* app) {
             "Show each server's state (exit status 4 until all agree)",
             {"kv739 encryption status"},
             [id](Context& c) { return EncryptionStatus(c, *id); })
-      ->add_option("--key-id", *id, "Also require this key on all servers");
+      ->add_option("--key-id", *id, "Also require this key on all servers")
+      ->type_name("ID");
 }
 
 }  // namespace kv739::command

@@ -214,6 +214,7 @@ struct FakeNode {
         6;
     counts->forwarding = 2;
     parts.requests = counts;
+    parts.redis = std::make_shared<RedisCounts>();
     parts.syncs = &syncs;
     auto server = MetricsServer::Start(options, std::move(parts));
     EXPECT_TRUE(server.ok()) << server.status();
