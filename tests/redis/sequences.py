@@ -27,8 +27,9 @@ FLOATS = ["0.1", "-2.5", "3.0", "1e3", "5e-20", "-0.0", ".5", "1.", "1e30", "1.1
 TEXTS = ["", "x", "hello world", b"\0", b"\r\n+OK\r\n", b"\xff\xfe", "it's \"so\"\\", "y" * 300]
 # Each time to live of a sequence is another multiple, so GT and LT have only one result.
 TTL_STEP_S = 1000
-# In Redis, these do not abort the EXEC of a client that watches the stream.
-GROUP_WRITES = {b"XGROUP", b"XREADGROUP", b"XACK", b"XCLAIM", b"XAUTOCLAIM", b"XSETID"}
+# In Redis, these change a key without aborting the EXEC of a client that watches it. BITFIELD with
+# OVERFLOW FAIL lengthens its string even if it then writes no field.
+UNWATCHED_WRITES = {b"XGROUP", b"XREADGROUP", b"XACK", b"XCLAIM", b"XAUTOCLAIM", b"XSETID", b"FAIL"}
 
 FORWARDERS = ["return redis.call(unpack(ARGV))", "return redis.pcall(unpack(ARGV))",
               "redis.setresp(3) return redis.pcall(unpack(ARGV))"]
@@ -532,7 +533,7 @@ class Generator:
         between = self.random.choices(
             [self.draw(self.commands), self.forwarded(), ["FLUSHDB"], ["UNWATCH"]], [20, 4, 1, 1])
         self.arguments.allow_past = True
-        if GROUP_WRITES & {resp.to_bytes(word).upper() for word in between[0]}:
+        if UNWATCHED_WRITES & {resp.to_bytes(word).upper() for word in between[0]}:
             between = [["PING"]]
         watch = self.arguments.fill(["WATCH", "key+"])
         if self.random.random() < 0.2:
