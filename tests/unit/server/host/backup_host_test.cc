@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -966,6 +967,77 @@ TEST_F(BackupHostTest, ReplicaThatMissesTheClosingMapServesNothing) {
   ASSERT_TRUE(site.hosts.Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
   site.hosts.Tick(2);
   EXPECT_TRUE(site.Get(key).ok());
+}
+
+// A large transaction, of which two pieces are prepared.
+class PiecesTest : public BackupHostTest {
+ protected:
+  using enum kv::Extension::Reserve;
+
+  void SetUp() override {
+    site.hosts.Change(kv::RaiseLevel{kv::kQueueLevel, 0, 1}).IgnoreError();
+    site.hosts.Tick(20);
+    for (const char* key : {"page", "root"}) {
+      const kv::Transaction put{{}, {{{{kv::Action::kPut, key, "new"}}}}};
+      ASSERT_TRUE(Succeeds(Next(kPiece, put)));
+    }
+  }
+  kv::Request Next(kv::Extension::Reserve reserve,
+                   const kv::Transaction& transaction = {
+                       {{kv::Comparison::Kind::kPresent, "page"}}}) {
+    kv::Request request = *kv::TransactionRequest(
+        transaction,
+        kv::Extend({.reserve = reserve, .holder = 7, .pieces = pieces++}));
+    request.key = "page";
+    return request;
+  }
+  bool Succeeds(kv::Request request) {
+    const kv::Result result = site.Do(std::move(request));
+    EXPECT_TRUE(result.ok()) << result.message;
+    return result.ok() && result.transaction->succeeded;
+  }
+
+  BackupSite site{1, 1};
+  uint64_t pieces = 0;
+};
+
+TEST_F(PiecesTest, AFalseComparisonFailsItsPiece) {
+  EXPECT_FALSE(
+      Succeeds(Next(kPiece, {{{kv::Comparison::Kind::kPresent, "missing"}},
+                             {{{{kv::Action::kPut, "third", "new"}}}}})));
+}
+
+TEST_F(PiecesTest, ANewLeaderCommitsNone) {
+  site.hosts.Crash(site.hosts.ElectLeader(testing::kGroup));
+  EXPECT_FALSE(Succeeds(Next(kCommitPieces)));
+  EXPECT_FALSE(site.Get("page").found);
+}
+
+TEST_F(PiecesTest, NoCutAndNoDirectReadFallsBetweenPieces) {
+  // The logs stall at the first entry after the decision.
+  std::optional<raft::Index> decision;
+  site.hosts.SetSendHook([&](int, int, const GroupMessage& sent) {
+    const auto* append = std::get_if<raft::AppendEntries>(&sent.message);
+    if (append == nullptr || append->entries.empty()) return;
+    if (!decision) decision = append->entries.back().index;
+    for (int node = 0; node < site.hosts.size(); ++node) {
+      site.hosts.StallLog(node, append->entries.back().index > *decision);
+    }
+  });
+  site.Submit(Next(kCommitPieces));
+  Host* const leader = site.hosts.host(site.hosts.ElectLeader(testing::kGroup));
+  EXPECT_FALSE(leader->ReadReplica({"page", "root"}, /*may_wait=*/true));
+  EXPECT_THAT(site.Ask(0, kv::CutRound{Round::kAlone, 5}).rejection,
+              HasSubstr("finishing a large transaction"));
+
+  site.hosts.SetSendHook(nullptr);
+  for (int node = 0; node < site.hosts.size(); ++node) {
+    site.hosts.StallLog(node, false);
+  }
+  site.hosts.Tick(5);
+  EXPECT_TRUE(leader->ReadReplica({"page", "root"}, /*may_wait=*/true));
+  EXPECT_EQ(site.Ask(0, kv::CutRound{Round::kAlone, 6}).rejection, "");
+  EXPECT_EQ(site.All(), (BackupSite::Keys{{"page", "new"}, {"root", "new"}}));
 }
 
 }  // namespace
