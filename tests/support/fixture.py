@@ -286,13 +286,13 @@ class Cluster(Sandbox):
                 for group in self.status().get("groups", []) if group["leader"]}
 
     def wait_until_ready(self) -> None:
-        """Waits until the cluster is healthy and has reached the feature level of its servers."""
+        """Waits until the cluster is healthy and has the highest level that all servers support."""
         def ready() -> bool:
             for process in self.servers.values():
                 process.check_running()
             status = self.status()
-            return status.get("verdict") == "ok" and all(
-                one["feature_level"] == status["feature_level"] for one in status["servers"])
+            return status.get("verdict") == "ok" and status["feature_level"] == min(
+                one["feature_level"] for one in status["servers"])
         wait_for("a healthy cluster", ready)
 
 
