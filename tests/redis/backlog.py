@@ -5,6 +5,7 @@ import itertools
 import threading
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import fixture
 import resp
@@ -92,6 +93,25 @@ class Backlog(fixture.Case):
         script = "for n = 0, ARGV[1] - 1 do assert(redis.call('del', 'key:' .. n) == 1) end"
         self.assertEqual(self.connect(1).call("EVAL", script + " return 1", 0, keys), 1)
         self.assertEqual(client.call("EXISTS", "key:0", f"key:{keys - 1}"), 0)
+
+    def test_no_process_keeps_the_memory_of_a_large_script(self) -> None:
+        def processes() -> set[int]:
+            return {child for server in self.cluster.servers.values()
+                    for child in fixture.children_of(server.pid)}
+
+        client = self.start()
+        for _ in range(20):
+            self.assertEqual(client.call("EVAL", "return 1", 0), 1)
+        self.assertTrue(kept := processes())
+        self.assertEqual(client.call("EVAL", "return 2", 0), 2)
+        self.assertLessEqual(kept, processes())
+
+        large = "local t = {} for n = 1, 100000 do t[n] = ('x'):rep(1000) .. n end return #t"
+        self.assertEqual(client.call("EVAL", large, 0), 100000)
+        for pid in processes():
+            status = Path(f"/proc/{pid}/status").read_text()
+            self.assertLess(int(status.split("RssAnon:")[1].split()[0]), 32 << 10)
+        self.assertEqual(client.call("EVAL", "return 3", 0), 3)
 
     def test_a_full_disk_accepts_a_script_that_only_removes(self) -> None:
         add_waiting_jobs(self.start(), OPTIONS.jobs)

@@ -98,6 +98,9 @@ absl::StatusOr<std::unique_ptr<LuaProcess>> LuaProcess::Start(
   std::unique_ptr<LuaProcess> process(new LuaProcess(up[0], down[0]));
   if (error != 0) return absl::UnavailableError(std::strerror(error));
   process->pid_ = pid;
+  // Now, because /proc may hide the process once it has confined itself.
+  process->statm_ = ::open(absl::StrCat("/proc/", pid, "/statm").c_str(),
+                           O_RDONLY | O_CLOEXEC);
   return process;
 }
 
@@ -105,6 +108,17 @@ LuaProcess::~LuaProcess() {
   Stop();
   ::close(input_);
   ::close(output_);
+  ::close(statm_);
+}
+
+uint64_t LuaProcess::PrivateBytes() const {
+  std::array<char, 128> text = {};
+  if (::pread(statm_, text.data(), text.size() - 1, 0) <= 0) return 0;
+  char* rest = nullptr;
+  std::strtoull(text.data(), &rest, 10);  // the address space
+  const uint64_t resident = std::strtoull(rest, &rest, 10);
+  const uint64_t of_files = std::strtoull(rest, &rest, 10);
+  return (resident - of_files) * ::getpagesize();
 }
 
 absl::Duration LuaProcess::CpuTime() const {

@@ -28,6 +28,8 @@ class LuaProcess {
   ScriptChannel& channel() { return channel_; }
   pid_t pid() const { return pid_; }
   absl::Duration CpuTime() const;  // zero if it has ended
+  // The resident memory that belongs to no file; zero if it is unknown.
+  uint64_t PrivateBytes() const;
   // Kills it unless it has ended. Returns the status of waitpid().
   int Stop();
 
@@ -39,6 +41,7 @@ class LuaProcess {
   const int output_;
   ScriptChannel channel_;
   pid_t pid_ = 0;
+  int statm_ = -1;
 };
 
 }  // namespace kv739::redis

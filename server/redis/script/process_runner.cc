@@ -16,6 +16,9 @@ namespace kv739::redis {
 namespace {
 
 constexpr absl::Duration kProcessStartTime = absl::Seconds(10);
+// What a process may keep between batches: twice its cache of scripts. jemalloc
+// returns no freed memory while a process is idle, so a larger one is ended.
+constexpr uint64_t kMaxKeptBytes = 24 << 20;
 
 // At debug level, since it may contain values and comes again with each rerun.
 void LogForScript(absl::string_view text) {
@@ -132,6 +135,7 @@ absl::Status ProcessRunner::StartProcess() {
   if (!ready || ready->kind != ScriptMessage::Kind::kReady) {
     return Abandon(false);
   }
+  initial_bytes_ = process_->PrivateBytes();
   if (ready->payload.empty()) return absl::OkStatus();
   const std::string reason = Excerpt(ready->payload);
   process_.reset();
@@ -177,6 +181,9 @@ absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget,
     }
     if (kind == Kind::kDone) {
       channel.Trim();
+      if (process_->PrivateBytes() > initial_bytes_ + kMaxKeptBytes) {
+        process_.reset();
+      }
       return absl::OkStatus();
     }
     if (kind == Kind::kJobReply || kind == Kind::kNextScript) budget.Restart();

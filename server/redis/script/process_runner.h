@@ -6,6 +6,7 @@
 #define KV739_SERVER_REDIS_SCRIPT_PROCESS_RUNNER_H_
 
 #include <atomic>
+#include <cstdint>
 #include <memory>
 #include <string>
 
@@ -41,6 +42,7 @@ class ProcessRunner final : public ScriptRunner {
   const ScriptLimits limits_;
   const std::atomic<bool>* const stopping_;
   std::unique_ptr<LuaProcess> process_;
+  uint64_t initial_bytes_ = 0;  // of `process_`, before its first script
   CoreAffinity affinity_;
 };
 
