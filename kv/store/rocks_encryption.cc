@@ -1,5 +1,7 @@
 #include "kv/store/rocks_encryption.h"
 
+#include <openssl/crypto.h>
+
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -16,6 +18,11 @@ using rocksdb::IOStatus;
 using rocksdb::Slice;
 using Io = const rocksdb::IOOptions&;
 using Debug = rocksdb::IODebugContext*;
+
+// RocksDB's threads end late in exit(), so OpenSSL must not be torn down there.
+// The option counts only before the first use of OpenSSL.
+[[maybe_unused]] const int kOpenSslStays =
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
 
 // RocksDB writes CURRENT, IDENTITY and OPTIONS-* under a name *.dbtmp.
 bool StaysPlaintext(const std::string& path) {
