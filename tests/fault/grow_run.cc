@@ -78,6 +78,7 @@ ClusterOptions OptionsOf(const Options& options) {
 }
 
 // Files that are deleted meanwhile count as empty.
+// Without the ballast, which holds reserved space and no data.
 uint64_t BytesBelow(const std::string& directory) {
   uint64_t bytes = 0;
   std::error_code error;
@@ -85,7 +86,7 @@ uint64_t BytesBelow(const std::string& directory) {
        !error && it != end; it.increment(error)) {
     std::error_code gone;
     const uint64_t size = it->file_size(gone);
-    if (!gone) bytes += size;
+    if (!gone && it->path().filename() != "ballast") bytes += size;
   }
   // A partial sum must not pass for a small one.
   return error ? UINT64_MAX : bytes;
