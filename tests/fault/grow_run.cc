@@ -77,8 +77,8 @@ ClusterOptions OptionsOf(const Options& options) {
   return cluster;
 }
 
-// Files that are deleted meanwhile count as empty.
-// Without the ballast, which holds reserved space and no data.
+// Files that are deleted meanwhile count as empty, and so does the ballast,
+// which holds reserved space and no data.
 uint64_t BytesBelow(const std::string& directory) {
   uint64_t bytes = 0;
   std::error_code error;
