@@ -100,6 +100,7 @@ class Replica {
   // voter: its index, or zero.
   raft::Index VotesSince() const;
   raft::HardState hard_state() const { return core_->Status().hard; }
+  bool writes_wait_for_space() const { return writes_.waits_for_space(); }
   // Answers everything that waits; for the end of the process.
   void AbandonAll(Turn& turn);
 

@@ -96,6 +96,7 @@ class WriteQueue {
 
   bool idle() const;
   bool has_unproposed() const { return !requested_.empty(); }
+  bool waits_for_space() const { return !starved_.empty(); }
   size_t in_flight() const { return in_flight_.size(); }
   size_t size() const { return in_flight_.size() + requested_.size(); }
   uint64_t enqueued() const { return enqueued_; }  // ever; size() are left

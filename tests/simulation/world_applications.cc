@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/request/hash_value.h"
+#include "server/replica/replica.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_ranges.h"
@@ -72,11 +73,17 @@ void Applications::BeginCalm() {
 }
 
 void Applications::CheckOverdue(uint64_t calm_since) {
-  // Expiry waits while a full disk leaves its group without credit or majority.
+  // Expiry is a write. It waits with the others for disk space, and for a
+  // majority whose disks are not full.
   for (const auto& server : world_->servers()) {
-    if (server->space().limited() && server->space().ledger()->full()) {
-      calm_since = std::max(calm_since, world_->now());
+    if (!server->space().limited()) continue;
+    bool waits = server->space().ledger()->full();
+    if (server->running()) {
+      server->host()->ForEachReplica([&](const server::Replica& replica) {
+        waits = waits || replica.writes_wait_for_space();
+      });
     }
+    if (waits) calm_since = std::max(calm_since, world_->now());
   }
   model_.CheckOverdue(calm_since);
   world_->queue().Add(world_->now() + 200 * kMillisecond,

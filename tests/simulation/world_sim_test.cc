@@ -142,6 +142,14 @@ TEST_F(WorldTest, AWaitingStaleReadSeesAnEntryOfTheSameTurn) {
   EXPECT_GT(Run(options).expired, 0u);
 }
 
+// A disk is almost full, so the group takes one round trip for each write.
+TEST_F(WorldTest, ExpiryWaitsItsTurnForDiskSpace) {
+  Options options;
+  options.seed = 105002709;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).expired, 0u);
+}
+
 TEST(ShadowLogTest, OnlyAConflictingSnapshotMayDropLaterEntries) {
   ShadowLog durable;
   durable.terms.assign(3, raft::Term(1));
