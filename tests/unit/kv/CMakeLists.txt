@@ -13,7 +13,7 @@ kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
     request_frames_test.cc transaction_request_test.cc net/tls_reload_test.cc
-    batch_run_test.cc key_walk_test.cc update_test.cc
+    batch_run_test.cc key_walk_test.cc update_test.cc collection_elements_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
     namespace_change_test.cc net/outgoing_frame_test.cc text_encoding_test.cc
   COVERS kv/ kv/cluster/ kv/net/
