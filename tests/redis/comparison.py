@@ -121,9 +121,10 @@ def without_times(reply: Reply) -> Reply:
         case [bytes(), *_, int(), int()] if len(reply) < 5 and b"-" in reply[0]:
             return reply[:-2] + reply[-1:]  # a pending entry
         case list():
-            varying = (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes")
+            varying = (b"idle", b"seen-time", b"active-time", b"radix-tree-keys",
+                       b"radix-tree-nodes")
             return [without_times(part) for name, part in zip([b"", *reply], reply)
-                    if name not in varying]
+                    if name not in varying and part != b"active-time"]  # new in Redis 7.2
     return reply
 
 
