@@ -395,7 +395,7 @@ kv::Result Model::ExecuteTransaction(const Call& call,
       !answer.swapped) {
     return answer;
   }
-  const kv::Result sent = answer;
+  kv::Result sent = answer;
   if (of_pieces)
     answer =
         kv::ResultOfTransaction(kv::kThen, {.results = call.piece_results});

@@ -197,6 +197,7 @@ TEST(SpilledTransaction, SealedValuesGiveTheSameResults) {
     EXPECT_TRUE(machine->Apply(log.entries(), &results).ok());
     EXPECT_TRUE(machine->Get("appended")->value == large + "appended1212");
     std::vector<std::string> seen;
+    seen.reserve(results.size() + keys.size());
     for (const ApplyResult& result : results) seen.push_back(result.old_value);
     for (const std::string& key : keys)
       seen.push_back(machine->Get(key)->value);
