@@ -28,8 +28,6 @@ namespace {
 
 using ::testing::HasSubstr;
 
-constexpr size_t kWho = 8;
-
 class TlsTest : public ClusterTest {
  protected:
   void SetUp() override {
