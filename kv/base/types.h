@@ -56,7 +56,8 @@ Slot TagSlotOf(absl::string_view key);
 //  13  reports have a server's credit of disk space; a part of a transaction
 //      says whether it adds data; blind deletes; consumer groups, held members
 //      of sorted sets, sharded channels, and transactions in pieces
-inline constexpr uint32_t kFeatureLevel = 13;
+//  14  the map says whether voters are spread over hosts
+inline constexpr uint32_t kFeatureLevel = 14;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -72,6 +73,7 @@ inline constexpr uint32_t kCollectionLevel = 11;
 inline constexpr uint32_t kRedisBatchLevel = 12;
 inline constexpr uint32_t kLedgerLevel = 13;
 inline constexpr uint32_t kQueueLevel = 13;
+inline constexpr uint32_t kHostLevel = 14;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -162,6 +162,8 @@ struct ClusterMap {
   RecoveryState recovery;
   std::string leader_zone;  // that leaders prefer; empty: none
   Namespaces namespaces;
+  // Without zones, servers trade places so that no host has too many voters.
+  bool spread_over_hosts = false;
 
   bool operator==(const ClusterMap&) const = default;
 

@@ -47,6 +47,7 @@ enum class ChangeKind : uint8_t {
   kChangeNamespace = 30,
   kRemoveNamespace = 31,
   kMarkNamespace = 32,
+  kSpreadOverHosts = 33,
 };
 
 void AppendTarget(std::string* out, const GroupTarget& target) {
@@ -192,6 +193,9 @@ struct ChangeEncoder {
     AppendVarint(out, change.address.port);
     AppendVarint(out, change.metrics_port);
     AppendVarint(out, change.http_port);
+  }
+  void operator()(const SpreadOverHosts& /*change*/) const {
+    Kind(ChangeKind::kSpreadOverHosts);
   }
   void operator()(const AddNamespace& change) const {
     Kind(ChangeKind::kAddNamespace);
@@ -352,6 +356,9 @@ bool ReadChange(Reader* in, DirectoryChange* out) {
              ReadPort(in, &change.metrics_port) &&
              ReadPort(in, &change.http_port);
     }
+    case ChangeKind::kSpreadOverHosts:
+      out->emplace<SpreadOverHosts>();
+      return true;
     case ChangeKind::kAddNamespace:
       return ReadFields(in, &out->emplace<AddNamespace>());
     case ChangeKind::kChangeNamespace:

@@ -248,6 +248,9 @@ struct SetAddress {
   uint16_t http_port = 0;
 };
 
+// Sets ClusterMap::spread_over_hosts. Rejected below kHostLevel.
+struct SpreadOverHosts {};
+
 // The next four are rejected below kNamespaceLevel.
 //
 // Nothing if the namespace exists with these settings.
@@ -290,7 +293,8 @@ using DirectoryChange =
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
                  AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery,
                  SetZone, SetLeaderZone, ExchangeNodes, SetAddress,
-                 AddNamespace, ChangeNamespace, RemoveNamespace, MarkNamespace>;
+                 AddNamespace, ChangeNamespace, RemoveNamespace, MarkNamespace,
+                 SpreadOverHosts>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

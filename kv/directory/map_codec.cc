@@ -24,9 +24,9 @@ namespace {
 // free, the states of groups, and at the end open moves and what balancing
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
 // voters of every group. 7 has restores and recoveries, before the tokens. 8
-// has zones after them, and 9 namespaces after those. 10 marks unused groups. A
-// map is of the first of them that can say all of it, so that older servers
-// read what they can.
+// has zones after them, and 9 namespaces after those. 10 marks unused groups.
+// 11 has the flag for hosts after the namespaces. A map is of the first of them
+// that can say all of it, so that older servers read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
 constexpr uint8_t kWithdrawnMapFormat = 3;
@@ -37,6 +37,7 @@ constexpr uint8_t kRestoreMapFormat = 7;
 constexpr uint8_t kZoneMapFormat = 8;
 constexpr uint8_t kNamespaceMapFormat = 9;
 constexpr uint8_t kUnusedMapFormat = 10;
+constexpr uint8_t kHostMapFormat = 11;
 constexpr size_t kChecksumBytes = 8;
 
 void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
@@ -221,6 +222,7 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.spread_over_hosts) return kHostMapFormat;
   if (std::ranges::any_of(map.groups, &GroupInfo::unused))
     return kUnusedMapFormat;
   if (!map.namespaces.empty()) return kNamespaceMapFormat;
@@ -268,6 +270,7 @@ bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
         (!ReadFields(in, &out->restore) || !ReadFields(in, &out->recovery))) ||
        (format >= kZoneMapFormat && !ReadZones(in, out)) ||
        (format >= kNamespaceMapFormat && !ReadFields(in, &out->namespaces)) ||
+       (format >= kHostMapFormat && !in->Bool(&out->spread_over_hosts)) ||
        !ReadTokens(in, &out->tokens))) {
     return false;
   }
@@ -404,7 +407,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kUnusedMapFormat) {
+  if (*format > kHostMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!ReadIdentity(&in, *format, map)) return Malformed("map");
@@ -473,6 +476,9 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (map.feature_level < kNamespaceLevel && !map.namespaces.empty()) {
     return Malformed("map: namespaces without their feature level");
   }
+  if (map.feature_level < kHostLevel && map.spread_over_hosts) {
+    return Malformed("map: spreading over hosts without its feature level");
+  }
   status = CheckZone(map.leader_zone);
   if (status.ok()) status = CheckNamespaces(map.namespaces);
   if (status.ok()) status = CheckRestoreState(map.restore);
@@ -540,6 +546,7 @@ std::string EncodeClusterMap(const ClusterMap& map) {
     }
     if (format >= kZoneMapFormat) AppendZones(&out, map);
     if (format >= kNamespaceMapFormat) AppendFields(map.namespaces, &out);
+    if (format >= kHostMapFormat) out.push_back(map.spread_over_hosts ? 1 : 0);
     AppendTokens(&out, map.tokens);
   }
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));

@@ -8,10 +8,11 @@
 namespace kv739::kv {
 namespace {
 
-absl::Status CheckZoneLevel(const ClusterMap& map, absl::string_view what) {
-  if (map.feature_level >= kZoneLevel) return absl::OkStatus();
+absl::Status RequireLevel(const ClusterMap& map, absl::string_view what,
+                          uint32_t level = kZoneLevel) {
+  if (map.feature_level >= level) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      what, " requires feature level ", kZoneLevel, ": upgrade all servers"));
+      what, " requires feature level ", level, ": upgrade all servers"));
 }
 
 absl::StatusOr<NodeInfo*> FindPresentNode(ClusterMap* map, raft::NodeId id) {
@@ -23,7 +24,7 @@ absl::StatusOr<NodeInfo*> FindPresentNode(ClusterMap* map, raft::NodeId id) {
 }
 
 absl::Status CheckZoneAllowed(const ClusterMap& map, absl::string_view zone) {
-  const absl::Status level = CheckZoneLevel(map, "using zones");
+  const absl::Status level = RequireLevel(map, "using zones");
   return level.ok() ? CheckZone(zone) : level;
 }
 
@@ -47,7 +48,7 @@ absl::Status ApplyPlacementChange(const SetLeaderZone& change,
 
 absl::Status ApplyPlacementChange(const ExchangeNodes& change,
                                   ClusterMap* map) {
-  absl::Status status = CheckZoneLevel(*map, "exchanging servers");
+  absl::Status status = RequireLevel(*map, "exchanging servers");
   if (!status.ok()) return status;
   if (change.epoch != map->epoch) {
     return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
@@ -84,7 +85,7 @@ absl::Status ApplyPlacementChange(const ExchangeNodes& change,
 }
 
 absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map) {
-  absl::Status status = CheckZoneLevel(*map, "changing an address");
+  absl::Status status = RequireLevel(*map, "changing an address");
   if (!status.ok()) return status;
   const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
   if (!node.ok()) return node.status();
@@ -98,6 +99,14 @@ absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map) {
   (*node)->metrics_port = change.metrics_port;
   (*node)->http_port = change.http_port;
   return CheckNode(**node);
+}
+
+absl::Status ApplyPlacementChange(const SpreadOverHosts& /*change*/,
+                                  ClusterMap* map) {
+  absl::Status status =
+      RequireLevel(*map, "spreading voters over hosts", kHostLevel);
+  if (status.ok()) map->spread_over_hosts = true;
+  return status;
 }
 
 }  // namespace kv739::kv

@@ -14,6 +14,8 @@ absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetLeaderZone& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const ExchangeNodes& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map);
+absl::Status ApplyPlacementChange(const SpreadOverHosts& change,
+                                  ClusterMap* map);
 
 }  // namespace kv739::kv
 

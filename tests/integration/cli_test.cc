@@ -103,7 +103,7 @@ class CliTest : public ClusterTest {
     auto version = RunCommand({CommandProgram(), "--version"});
     ASSERT_TRUE(version.ok());
     EXPECT_EQ(version->code, kOk);
-    EXPECT_THAT(version->output, HasSubstr("0.5.0 ("));
+    EXPECT_THAT(version->output, HasSubstr("0.6.0 ("));
   }
   void CheckShell() {
     const CommandResult result = Run({"shell"},
@@ -131,14 +131,14 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
 
   EXPECT_EQ(Run({"rebalance", "resume"}).code, kOk);  // waits for the level
   const CommandResult status = Run({"status"});
-  EXPECT_THAT(status.output, HasSubstr("\nfeature level 13\n"));
+  EXPECT_THAT(status.output, HasSubstr("\nfeature level 14\n"));
   EXPECT_EQ(status.code, kOk) << status.output << status.error;
   Json json = RunJson({"status"}, kOk);
   ASSERT_EQ(json["groups"].size(), 1u);
   EXPECT_EQ(json["groups"][0]["members"].size(), 5u);
   EXPECT_EQ(json["servers"].size(), 5u);
-  EXPECT_EQ(json["feature_level"], 13);
-  EXPECT_EQ(json["servers"][0]["feature_level"], 13);
+  EXPECT_EQ(json["feature_level"], 14);
+  EXPECT_EQ(json["servers"][0]["feature_level"], 14);
   const int leader = cluster().WaitForLeader(cluster().only_group());
   ASSERT_GE(leader, 0);
   EXPECT_EQ(Run({"ping"}).code, kOk);

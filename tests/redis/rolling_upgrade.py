@@ -80,7 +80,7 @@ class RollingUpgrade(unittest.TestCase):
                 self.assertEqual(cluster.servers.pop(address).stop(), 0)
                 cluster.start()
                 load.down.remove(server)
-            load.wait_for("the new feature level", lambda: cluster.status()["feature_level"] >= 13)
+            load.wait_for("the new feature level", lambda: cluster.status()["feature_level"] >= 14)
             load.wait_for_steps(10)
         print(program, [type(one).__name__ for one in all_work], "steps:",
               sum(client.steps for client in load.clients))
