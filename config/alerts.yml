@@ -139,6 +139,14 @@ groups:
           summary: "a group does not survive the loss of one zone; kv739 status names it"
           runbook: docs/operating/runbooks.md#kv739zonerisk
 
+      - alert: Kv739HostRisk
+        expr: max by (job, host) (kv739_groups_at_host_risk) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "a group does not survive the loss of host {{ $labels.host }}; kv739 status names it"
+          runbook: docs/operating/runbooks.md#kv739hostrisk
+
       - alert: Kv739LogNotRead
         expr: increase(kv739_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}

@@ -3,6 +3,7 @@
 #   prometheus --config.file=config/prometheus.yml --web.listen-address=:9099
 global:
   scrape_interval: 5s
+  evaluation_interval: 5s
   # A server responds within a second, even when it is unhealthy.
   scrape_timeout: 4s
 

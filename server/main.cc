@@ -21,23 +21,26 @@
 #include "absl/synchronization/mutex.h"
 #include "kv/base/log_privacy.h"
 #include "kv/cluster/cluster_file.h"
-#include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/base/notification.h"
 #include "server/config/command_line.h"
 #include "server/config/configuration.h"
 #include "server/config/memory_defaults.h"
 #include "server/config/settings.h"
-#include "server/console_url.h"
+#include "server/host_launch.h"
 #include "server/join/data_directory.h"
 #include "server/join/encryption.h"
+#include "server/join/first_start.h"
 #include "server/log/logging.h"
 #include "server/log/standard_streams.h"
 #include "server/node.h"
 #include "server/os/open_files.h"
+#include "server/os/process_end.h"
 #include "server/os/service_manager.h"
+#include "server/rpc/supervisor_client.h"
 #include "server/signal_watcher.h"
 #include "server/single_launch.h"
+#include "server/start_port.h"
 #include "server/supervisor.h"
 
 namespace kv739::server {
@@ -77,7 +80,8 @@ absl::Status CheckSelf(const CommandLine& line, const Configuration& found) {
   return absl::InvalidArgumentError(absl::StrCat(
       found.self_place, " ", found.self->ToString(), " is not in ",
       found.cluster_place, "; its servers are: ", absl::StrJoin(known, ", "),
-      ". To add a new server to the cluster, start it with --join"));
+      ". To add a new server to the cluster, start it with --join, or list it "
+      "there and run `kv739 member add` while its supervisor or service runs"));
 }
 
 // Brings a stop that was asked for to the node, also when it was asked for
@@ -241,6 +245,16 @@ int RunNode(const CommandLine& line, const Configuration& found,
     LogInfo(EventType::kServer, "server stopped gracefully during startup");
     return ExitCodeOf(started.status());
   }
+  if (started.status().GetPayload(kNoMemberPayload)) {
+    if (TellSupervisor(kv::SupervisorRequest::Verb::kOutside, *found.self)) {
+      LogInfo(EventType::kServer, started.status().message());
+      return ExitCodeOf(started.status());
+    }
+    if (line.listen == kListenAuto && !line.cluster.empty()) {
+      ::setenv(kSuperviseVariable, kSuperviseToJoin, 1);
+      StartAfresh(started.status());
+    }
+  }
   if (!started.ok()) {
     LogError(EventType::kServer, "Cannot start: ", started.status().message());
     return ExitCodeOf(started.status());
@@ -257,45 +271,9 @@ int RunNode(const CommandLine& line, const Configuration& found,
   return ExitCodeOf(Node::Start(config).status());
 }
 
-// --listen auto, where the number of servers on this host may change: one has
-// its data in the given directory, several have theirs below it. None may begin
-// on an empty directory because its data is at the other place.
-absl::Status FindDataOfAuto(CommandLine* line, Configuration* found) {
-  const std::string root = found->data ? found->data.text : line->data_root;
-  const auto has_data = [](const std::string& directory) {
-    return DataDirectory::HasIdentity(directory).value_or(false);
-  };
-  if (found->self) {
-    const std::string below = DataDirectoryBelow(root, *found->self);
-    if (!has_data(root) && has_data(below)) found->data.text = below;
-    return absl::OkStatus();
-  }
-  if (has_data(root)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("--listen auto: ", line->cluster,
-                     " has several servers on this host, but ", root,
-                     " is the data directory of one of them; stop that server "
-                     "and move its data to ",
-                     root, "/HOST-PORT"));
-  }
-  if (kv::Address::Parse(line->bind).ok()) {
-    return absl::InvalidArgumentError(
-        "--listen auto: this host has several servers, each with its own port, "
-        "so --bind must not include a port");
-  }
-  if (line->redis || line->redis_port != 0) {
-    return absl::InvalidArgumentError(
-        "--listen auto: this host has several servers, so set resp=PORT in the "
-        "cluster file instead of --redis or --redis-port");
-  }
-  line->data_root = root;
-  return absl::OkStatus();
-}
-
 // `arguments` are those of this process, without the program.
 int Supervise(const CommandLine& line, const Configuration& found,
               std::vector<std::string> arguments) {
-  const kv::ClusterFile& cluster = *found.cluster;
   const Settings& settings = found.settings;
   LogOptions log;
   log.level = settings.log_level;
@@ -310,40 +288,24 @@ int Supervise(const CommandLine& line, const Configuration& found,
     return Complain(absl::InternalError("cannot find this program in /proc"),
                     kExitFailure);
   }
-  if (found.single) {
-    arguments.insert(arguments.begin(), program);
-    return RunSupervisor(SingleSupervisor(std::move(arguments), line, found));
+  arguments.insert(arguments.begin(), program);
+  if (!found.single) {
+    for (const std::string& notice : found.notices) {
+      LogInfo(EventType::kServer, notice);
+    }
   }
-  for (const std::string& notice : found.notices) {
-    LogInfo(EventType::kServer, notice);
-  }
-  auto servers = ServersOfThisHost(cluster, line.cluster, line.data_root,
-                                   line.settings, program);
-  if (!servers.ok()) return Complain(servers.status(), kExitUsage);
-  for (const kv::ServerLine& server : cluster.servers) {
-    if (server.address.ToString() != servers->front().address) continue;
-    LogInfo(EventType::kServer, "Console: ", ConsoleUrlOf(server, settings));
-  }
-  const auto add_bind = [&line](SupervisedServer* server) {
-    if (line.bind.empty()) return;
-    server->command.insert(server->command.end(), {"--bind", line.bind});
-  };
-  for (SupervisedServer& server : *servers) {
-    if (line.new_cluster) server.command.push_back("--new-cluster");
-    if (line.await_restore) server.command.push_back("--await-restore");
-    add_bind(&server);
-  }
-  SupervisorConfig config;
-  config.servers = *std::move(servers);
-  config.socket =
-      kv::SupervisorSocketPath(kv::InitialClusterMap(cluster).cluster_id);
-  config.make = [&](const kv::Address& address) {
-    SupervisedServer server = MakeSupervisedServer(
-        address, line.cluster, line.data_root, line.settings, program);
-    add_bind(&server);
-    return server;
-  };
-  return RunSupervisor(std::move(config));
+  absl::StatusOr<SupervisorConfig> config =
+      found.single ? SingleSupervisor(arguments, line, found)
+                   : HostSupervisor(arguments, line, found);
+  if (!config.ok()) return Complain(config.status(), kExitUsage);
+  ::unsetenv(kSuperviseVariable);
+  config->open_start_port =
+      [&line, socket = config->socket](const SupervisedServer& server) {
+        return OpenStartPort(server, socket, [&line] {
+          return LoadConfiguration(line, /*resumes=*/true);
+        });
+      };
+  return RunSupervisor(*std::move(config));
 }
 
 // A server that has data needs no list of three: one other server leads it to
@@ -390,9 +352,9 @@ int Main(int argc, const char* const* argv) {
     const absl::Status status = FindDataOfAuto(&*line, &*found);
     if (!status.ok()) return Complain(status, kExitUsage);
   }
-  const bool supervises = line->action == CommandLine::Action::kRunSupervisor ||
-                          !found->self ||
-                          (line->single && !line->no_supervisor);
+  const bool supervises =
+      line->action == CommandLine::Action::kRunSupervisor || !found->self ||
+      (line->single && !line->no_supervisor) || NeedsSupervisor(*line, *found);
   return supervises ? Supervise(*line, *found, {argv + 1, argv + argc})
                     : RunNode(*line, *found, memory);
 }

@@ -13,6 +13,7 @@
 #include "server/node_replication.h"
 #include "server/node_storage.h"
 #include "server/os/service_manager.h"
+#include "server/rpc/supervisor_client.h"
 
 namespace kv739::server {
 namespace {
@@ -112,6 +113,10 @@ void NodeImpl::AwaitReadiness() {
 
 ExitCode NodeImpl::WaitUntilStopped() {
   while (!stop_.WaitForNotificationWithTimeout(absl::InfiniteDuration())) {
+  }
+  if (left_) {
+    TellSupervisor(kv::SupervisorRequest::Verb::kStopping,
+                   config_.membership.listen);
   }
   if (const uint32_t delay_ms = config_.settings.stop_delay_ms; delay_ms > 0) {
     LogInfo(EventType::kServer, "no longer ready; stopping in ", delay_ms,

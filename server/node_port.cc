@@ -10,6 +10,7 @@
 #include "server/os/open_files.h"
 #include "server/os/process_end.h"
 #include "server/replica/audit/audit_task.h"
+#include "server/rpc/supervisor_client.h"
 
 namespace kv739::server {
 
@@ -94,11 +95,15 @@ AdminService::Rules NodeReplication::MakeAdminRules() {
   rules.allow_die = settings_.allow_die;
   rules.stop = [this] {
     LogInfo(EventType::kServer, "shutdown requested");
+    TellSupervisor(kv::SupervisorRequest::Verb::kStopping,
+                   config_.membership.listen);
     stop_->Notify();
   };
   rules.exit_now = [this] {
     LogWarn(EventType::kServer, "immediate exit requested");
     identity_->audit_log()->Flush();
+    TellSupervisor(kv::SupervisorRequest::Verb::kStopping,
+                   config_.membership.listen);
     ExitAtOnce(kExitFailure);
   };
   rules.directory.is_there = [this](raft::NodeId id) {
@@ -170,6 +175,9 @@ Condition NodeReplication::ReadCondition() const {
   condition.security = identity_->security()->Read();
   condition.token_expires_unix = EarliestTokenExpiry(*maps_.Get());
   condition.groups_at_zone_risk = kv::GroupsAtZoneRisk(*maps_.Get());
+  condition.host = self_.address.host;
+  condition.groups_at_host_risk =
+      kv::GroupsAtHostRisk(*maps_.Get(), condition.host);
   condition.strangers = strangers_->Recent();
   return condition;
 }

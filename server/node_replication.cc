@@ -135,6 +135,7 @@ absl::Status NodeReplication::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.zone = config_.zone;
+  options.resumed = !identity_->begins();
   options.vouched = !directory_->Vouched().empty();
   options.take_redis_batch = [this](Operation* batch) {
     return redis_batches_->Take(batch);

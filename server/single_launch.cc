@@ -4,11 +4,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
-#include <filesystem>
 #include <set>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -16,58 +13,23 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/join/data_directory.h"
-#include "server/join/encryption.h"
 #include "server/log/logging.h"
-#include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
 #include "server/os/listen_address.h"
+#include "server/owned_servers.h"
 
 namespace kv739::server {
 namespace {
 
 constexpr int kPortsToTry = 100;
 
-// Not below `data`, which users delete to replace that one server.
-std::string MembersRoot(const std::string& data) {
-  std::error_code ignored;
-  std::filesystem::path path =
-      std::filesystem::absolute(data, ignored).lexically_normal();
-  if (!path.has_filename()) path = path.parent_path();
-  return path.string() + "-members";
-}
-
 // The servers that were added on this host and have not left.
 std::vector<kv::Address> AddedServers(const std::string& root,
                                       const Settings& settings) {
-  // A server reports itself if its keys cannot be read.
-  const kv::Keyring keys = ReadKeyring(settings, root).value_or(kv::Keyring());
   std::vector<kv::Address> servers;
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(root, error), end;
-       !error && it != end && servers.size() < kMaxAddedServers;
-       it.increment(error)) {
-    const std::string path = it->path().string();
-    const auto identity = DataDirectory::ReadIdentity(path);
-    if (!identity.ok()) {
-      if (absl::IsNotFound(identity.status())) continue;
-      LogWarn(EventType::kStorage, "skipping ", path, ": ",
-              identity.status().message());
-      continue;
-    }
-    const auto address = kv::Address::Parse(identity->address);
-    if (!address.ok() || DataDirectoryBelow(root, *address) != path) continue;
-    const auto map = ReadMapFile(DataDirectory::MapPath(path), keys);
-    // Its `member add` failed, so it must not join unasked.
-    if (map.ok() && *map == nullptr) continue;
-    const kv::NodeInfo* node =
-        map.ok() ? (*map)->FindNode(identity->node) : nullptr;
-    if (node != nullptr && node->state == kv::NodeState::kLeft) continue;
-    servers.push_back(*address);
+  for (const OwnedServer& server : FindOwnedServers(root, settings)) {
+    if (!server.left) servers.push_back(server.address);
   }
-  std::sort(servers.begin(), servers.end(),
-            [](const kv::Address& a, const kv::Address& b) {
-              return a.ToString() < b.ToString();
-            });
   return servers;
 }
 

@@ -24,7 +24,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "kv/cluster/supervisor_protocol.h"
-#include "server/config/configuration.h"
 #include "server/join/data_directory.h"
 #include "server/log/logging.h"
 #include "server/node.h"
@@ -112,8 +111,19 @@ class Supervisor {
     }
     if (!Listen()) return kExitDirectory;
     if (std::getenv("NOTIFY_SOCKET") != nullptr) notifications_.emplace();
-    for (Child& child : children_) Start(&child).IgnoreError();
-    while (Running() > 0) {
+    for (Child& child : children_) {
+      if (!child.server.left) {
+        Start(&child).IgnoreError();
+        continue;
+      }
+      LogInfo(EventType::kServer, "Server ", child.server.address,
+              " has left the cluster, and is not started");
+      child.wait_status = kExitUsage << 8;
+      child.ended_before_stop = child.needs_port = true;
+      child.waits = config_.stays;
+    }
+    while (Running() > 0 || (Waiting() && !signals_.stopping())) {
+      OpenStartPorts();
       ReportReadiness();
       Wait(signal_fd);
     }
@@ -129,7 +139,37 @@ class Supervisor {
     int wait_status = 0;
     bool ended_before_stop = false;
     bool ready = false;
+    bool waits = false;  // for a start, which keeps the supervisor running
+    bool told = false;   // it has said why it exits
+    bool needs_port = false;
+    std::unique_ptr<StartPort> port = nullptr;
   };
+
+  bool Waiting() const {
+    return socket_ != nullptr &&
+           absl::c_any_of(children_, [](const Child& c) { return c.waits; });
+  }
+
+  // A port stays open after the start, whose response is still to be sent. It
+  // is opened again at the next stop, because the settings may have changed.
+  void OpenStartPorts() {
+    if (!config_.open_start_port || socket_ == nullptr) return;
+    for (Child& child : children_) {
+      const bool outlives = Waiting() || Running() > (child.pid != 0 ? 1 : 0);
+      if (!outlives || signals_.stopping() ||
+          !std::exchange(child.needs_port, false)) {
+        continue;
+      }
+      child.port = nullptr;
+      auto port = config_.open_start_port(child.server);
+      if (port.ok()) {
+        child.port = *std::move(port);
+        continue;
+      }
+      LogWarn(EventType::kServer, "Cannot open the start port of ",
+              child.server.address, ": ", port.status().message());
+    }
+  }
 
   size_t Running() const {
     return absl::c_count_if(children_,
@@ -234,6 +274,7 @@ class Supervisor {
       return absl::InternalError(what);
     }
     child->pid = pid;
+    child->waits = child->told = false;
     LogInfo(EventType::kServer, "Started server ", child->server.address,
             " as process ", pid, ": ", absl::StrJoin(command, " "));
     return absl::OkStatus();
@@ -244,13 +285,20 @@ class Supervisor {
   std::string Answer(absl::string_view line) {
     const auto request = kv::ParseRequest(line);
     if (!request.ok()) return kv::FormatAnswer({}, request.status());
-    if (request->verb == kv::SupervisorRequest::Verb::kPeers) {
-      return kv::FormatAnswer(*request, PeersOf(request->server.ToString()));
+    using Verb = kv::SupervisorRequest::Verb;
+    if (request->verb == Verb::kStart) {
+      return kv::FormatAnswer(*request, StartAsked(*request));
     }
-    return kv::FormatAnswer(*request,
-                            request->verb == kv::SupervisorRequest::Verb::kStart
-                                ? StartAsked(*request)
-                                : StateOf(request->server.ToString()));
+    const std::string name = request->server.ToString();
+    if (request->verb == Verb::kPeers) {
+      return kv::FormatAnswer(*request, PeersOf(name));
+    }
+    if (Child* child = Find(name); child && request->verb != Verb::kStatus) {
+      // The caller may ask for the start before the process has ended.
+      child->told = child->needs_port = true;
+      child->waits = config_.stays || request->verb == Verb::kOutside;
+    }
+    return kv::FormatAnswer(*request, StateOf(name));
   }
 
   Child* Find(absl::string_view address) {
@@ -357,11 +405,15 @@ class Supervisor {
       child->pid = 0;
       child->wait_status = status;
       child->ended_before_stop = !signals_.stopping();
+      child->needs_port |= !child->told;
       const std::string what =
           absl::StrCat("Server ", child->server.address, " (process ", pid,
                        ") ", DescribeExit(status));
       if (signals_.stopping()) {
         LogInfo(EventType::kServer, what);
+      } else if (child->waits) {
+        LogInfo(EventType::kServer, what,
+                "; it waits for `kv739 server start` or `kv739 member add`");
       } else {
         Log(status == 0 ? LogLevel::kWarn : LogLevel::kError,
             EventType::kServer, what, "; it will not be restarted (", Running(),
@@ -444,44 +496,6 @@ std::string DescribeExit(int wait_status) {
     default:
       return absl::StrCat("exited with status ", code);
   }
-}
-
-SupervisedServer MakeSupervisedServer(const kv::Address& address,
-                                      const std::string& cluster_path,
-                                      const std::string& data_root,
-                                      const std::string& settings,
-                                      const std::string& program) {
-  SupervisedServer server;
-  server.address = address.ToString();
-  server.data = DataDirectoryBelow(data_root, address);
-  server.command = {program,        "--cluster", cluster_path, "--listen",
-                    server.address, "--data",    server.data};
-  if (!settings.empty()) {
-    server.command.insert(server.command.end(), {"--settings", settings});
-  }
-  return server;
-}
-
-absl::StatusOr<std::vector<SupervisedServer>> ServersOfThisHost(
-    const kv::ClusterFile& cluster, const std::string& cluster_path,
-    const std::string& data_root, const std::string& settings,
-    const std::string& program) {
-  std::vector<SupervisedServer> servers;
-  std::vector<std::string> all;
-  for (const kv::ServerLine& line : cluster.servers) {
-    const kv::Address& address = line.address;
-    all.push_back(address.ToString());
-    if (!IsLocalHost(address.host)) continue;
-    servers.push_back(MakeSupervisedServer(address, cluster_path, data_root,
-                                           settings, program));
-  }
-  if (servers.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "no server of ", cluster_path,
-        " is on this host; its servers are: ", absl::StrJoin(all, ", "),
-        ". Behind NAT, start each server with --listen and --bind"));
-  }
-  return servers;
 }
 
 int RunSupervisor(SupervisorConfig config) {

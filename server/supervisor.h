@@ -1,11 +1,11 @@
-// Runs the servers of a cluster file that are on this host, each as a process
-// of its own, and stops them. Restarts none by itself: a server that ended is
-// the operator's to look at, and to start again over the supervisor's socket
-// (kv/cluster/supervisor_protocol.h), as servers that the file does not name
-// are.
+// Runs the servers of a host, each as a process of its own, and stops them.
+// Restarts none by itself: a server that ended is the operator's to look at,
+// and to start again over the supervisor's socket
+// (kv/cluster/supervisor_protocol.h) or its start port (start_port.h), as
+// servers that the file does not name are.
 //
 // One thread, which the caller gives; it must be the only one of the process
-// beside the log's (children are forked), and it blocks SIGINT, SIGTERM, SIGHUP
+// beside the log's when it begins, and it blocks SIGINT, SIGTERM, SIGHUP
 // and SIGCHLD for good. SIGHUP is passed on to the servers; for the first two
 // see stop_signals.h.
 // Children are process groups of their own, so that Ctrl-C in a terminal
@@ -15,6 +15,7 @@
 #define KV739_SERVER_SUPERVISOR_H_
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -32,22 +33,14 @@ struct SupervisedServer {
   std::string address;               // its name
   std::vector<std::string> command;  // program and arguments
   std::string data = {};             // its data directory
+  bool left = false;                 // the cluster, so it is not started
 };
 
-// How the server of this address is run. `program` is kv739d; `settings` may
-// be empty.
-SupervisedServer MakeSupervisedServer(const kv::Address& address,
-                                      const std::string& cluster_path,
-                                      const std::string& data_root,
-                                      const std::string& settings,
-                                      const std::string& program);
-
-// The servers of `cluster` on this host, each with its command.
-// INVALID_ARGUMENT when none is here.
-absl::StatusOr<std::vector<SupervisedServer>> ServersOfThisHost(
-    const kv::ClusterFile& cluster, const std::string& cluster_path,
-    const std::string& data_root, const std::string& settings,
-    const std::string& program);
+// Takes start requests from other hosts until it is destroyed.
+class StartPort {
+ public:
+  virtual ~StartPort() = default;
+};
 
 struct SupervisorConfig {
   std::vector<SupervisedServer> servers;
@@ -58,12 +51,18 @@ struct SupervisorConfig {
   std::function<SupervisedServer(const kv::Address&)> make = {};
   // The servers get SIGKILL instead of SIGTERM when the supervisor dies.
   bool kill_with_supervisor = false;
+  // It outlives its last server if one was stopped through the API.
+  bool stays = false;
+  // For a server that does not run; empty: there are no start ports.
+  std::function<absl::StatusOr<std::unique_ptr<StartPort>>(
+      const SupervisedServer&)>
+      open_start_port = {};
 };
 
-// Runs them until all have ended. Exit code: 0 when they were asked to stop
-// and those still running did so in order; 130 when a second Ctrl-C killed
-// them; without a signal the code that all of them ended with last, or 1 when
-// they differ; 3 when another supervisor runs them.
+// Runs them until all have ended and none waits for a start. Exit code: 0 when
+// they were asked to stop and those still running did so in order; 130 when a
+// second Ctrl-C killed them; without a signal the code that all of them ended
+// with last, or 1 when they differ; 3 when another supervisor runs them.
 int RunSupervisor(SupervisorConfig config);
 
 // "stopped in order", "data directory in use or damaged", ...

@@ -13,6 +13,7 @@
 #include "client/link/grpc_call.h"
 #include "client/link/rejection.h"
 #include "kv/base/types.h"
+#include "kv/cluster/server_spelling.h"
 #include "kv/request/recovery.h"
 #include "proto/grpc_channel.h"
 #include "proto/grpc_clock.h"
@@ -192,11 +193,17 @@ const std::string& ClusterClient::ReachedAs(const std::string& address) const {
 std::string ClusterClient::MappedName(const std::string& address) {
   const absl::StatusOr<kv::Address> parsed = kv::Address::Parse(address);
   std::string written = parsed.ok() ? parsed->ToString() : address;
-  const std::lock_guard lock(mutex_);
-  for (const auto& [mapped, name] : reached_as_) {
-    if (name == written) return mapped;
+  std::vector<kv::Address> members;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [mapped, name] : reached_as_) {
+      if (name == written) return mapped;
+    }
+    members = members_;
   }
-  return written;
+  const auto found =
+      parsed.ok() ? kv::FindSpelling(*parsed, members) : std::nullopt;
+  return found ? found->ToString() : written;
 }
 
 std::shared_ptr<grpc::Channel> ClusterClient::ChannelTo(
@@ -419,6 +426,10 @@ void ClusterClient::NameAsMapped(const v1::GetMapResponse& map,
   std::vector<ServerAnswer> named;
   std::map<std::string, size_t> places;
   const std::lock_guard lock(mutex_);
+  members_.clear();
+  for (const auto& [id, name] : names) {
+    members_.push_back(kv::Address::Parse(name).value_or(kv::Address()));
+  }
   for (ServerAnswer& answer : *servers) {
     const auto name = names.find(answer.response.node());
     if (answer.status.ok() && name != names.end() &&

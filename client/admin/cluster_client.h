@@ -177,7 +177,7 @@ class ClusterClient {
 
   const kv::ClusterFile& file() const { return file_; }
   // What the map calls a server that somebody names, once Ask() has found it:
-  // the file may call it otherwise.
+  // the file or the caller may spell it otherwise.
   std::string MappedName(const std::string& address);
   // For watching the connection to a server.
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);
@@ -222,6 +222,7 @@ class ClusterClient {
   // Servers that have answered under another name than the map's: by that,
   // the name in the file.
   std::map<std::string, std::string> reached_as_ ABSL_GUARDED_BY(mutex_);
+  std::vector<kv::Address> members_ ABSL_GUARDED_BY(mutex_);  // of the last map
   // Servers of the last map that the cluster file does not list.
   std::vector<std::string> unlisted_ ABSL_GUARDED_BY(mutex_);
   std::set<grpc::ClientContext*> open_ ABSL_GUARDED_BY(mutex_);

@@ -42,7 +42,7 @@ bool WaitUntilGone(grpc::Channel* channel, Clock::time_point deadline) {
 
 int Client::Die(const std::string& server, bool clean, int timeout_ms,
                 std::string* message) {
-  const auto address = kv::Address::Parse(server);
+  auto address = kv::Address::Parse(server);
   // Known from the file, from the map that this client has, or from the newest
   // one that a server has.
   bool known = address.ok() && (file_map_.FindNode(*address) != nullptr ||
@@ -54,6 +54,7 @@ int Client::Die(const std::string& server, bool clean, int timeout_ms,
   };
   if (!known || !Cluster()) {
     if (rejected()) return KV739_E_DENIED;
+    if (!known) address = servers.Find(server);
     known =
         known || (address.ok() && servers.map().FindNode(*address) != nullptr);
     if (!known) return UnknownServer(server, servers.map(), message);

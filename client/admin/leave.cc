@@ -107,9 +107,9 @@ int Client::Leave(const std::string& server, bool clean, int timeout_ms,
                   std::string* message) {
   Servers servers(this,
                   timeout_ms == 0 ? kDefaultMembershipTimeoutMs : timeout_ms);
-  const auto address = kv::Address::Parse(server);
   const bool answered = servers.Refresh();
   if (!answered && servers.RejectsClient(message)) return KV739_E_DENIED;
+  const auto address = servers.Find(server);
   const kv::NodeInfo* found =
       address.ok() ? servers.map().FindNode(*address) : nullptr;
   if (found == nullptr) return UnknownServer(server, servers.map(), message);

@@ -8,6 +8,7 @@
 #include "client/link/rejection.h"
 #include "client/node_stream.h"
 #include "client/wire.h"
+#include "kv/cluster/server_spelling.h"
 #include "kv/cluster/supervisor_protocol.h"
 
 namespace kv739::client {
@@ -94,6 +95,17 @@ bool Servers::RejectsClient(std::string* message) {
   if (rejection.empty()) return false;
   *message = std::move(rejection);
   return true;
+}
+
+absl::StatusOr<kv::Address> Servers::Find(const std::string& server) const {
+  absl::StatusOr<kv::Address> name = kv::Address::Parse(server);
+  if (!name.ok()) return name;
+  for (const kv::ClusterMap* map : {&map_, &client_->file_map()}) {
+    std::vector<kv::Address> known;
+    for (const kv::NodeInfo& node : map->nodes) known.push_back(node.address);
+    if (auto found = kv::FindSpelling(*name, known)) return *std::move(found);
+  }
+  return name;
 }
 
 std::map<std::string, v1::GetStatusResponse> Servers::Statuses(

@@ -32,6 +32,9 @@ class Servers {
   // let this client in. `message` then says why, as for any other operation.
   bool RejectsClient(std::string* message);
   const kv::ClusterMap& map() const { return map_; }
+  // Parses the name of a server, and returns it as the map or the file spells
+  // it, if they have that server.
+  absl::StatusOr<kv::Address> Find(const std::string& server) const;
   // Of those that answer, by address. `silent`: how many of the others did not
   // refuse the connection, and may be alive.
   std::map<std::string, v1::GetStatusResponse> Statuses(

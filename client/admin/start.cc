@@ -1,11 +1,12 @@
 // Starting a server: through the supervisor of this host when it has the
-// server, else through a server of the same host, and then watching until it
-// has caught up.
+// server, else through a server or a start port of the same host, and then
+// watching until it has caught up.
 #include <algorithm>
 #include <chrono>
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/admin/dispensable.h"
 #include "client/admin/servers.h"
@@ -21,10 +22,13 @@ using Verb = kv::SupervisorRequest::Verb;
 // end before it counts as one that runs.
 constexpr std::chrono::milliseconds kEndingTimeout{15'000};
 
+// A supervisor opens a start port within this time after its server's exit.
+constexpr std::chrono::milliseconds kStartPortTimeout{1000};
+
 // Who started it, to ask how it is.
 struct Starter {
   std::string socket;  // of a supervisor here, or
-  std::string relay;   // address of a server
+  std::string relay;   // address of a server or a start port
 };
 
 int CodeOf(const absl::Status& status) {
@@ -51,7 +55,10 @@ bool IsElsewhere(absl::StatusCode code) {
 std::string ByHand(const kv::Address& address, bool is_new) {
   const std::string name = address.ToString();
   return absl::StrCat(
-      "no supervisor (kv739d -c) on ", address.host, " can start ", name, "; ",
+      "no supervisor (kv739d -c) on ", address.host, " can start ", name,
+      ", or its port ", kv::StartPortOf(address).port,
+      " cannot be reached. The packaged service has one if "
+      "/etc/kv739/kv739d.env has the line KV739_SUPERVISE=1. Without one, ",
       is_new ? absl::StrCat(
                    "start it on that host with an empty data directory and the "
                    "settings of the other servers, TLS included: kv739d "
@@ -88,6 +95,13 @@ class Start {
   }
   // How it ended, when that is known.
   std::optional<std::string> Ended();
+  // The last launch found a supervisor.
+  bool found() const { return found_; }
+  // That supervisor has a process of the server.
+  bool HasProcess() {
+    const auto process = AskStarter();
+    return process.ok() && process->state == kv::ServerProcess::State::kRunning;
+  }
   // The last launch was refused because there is such a process, or, for a new
   // server, because its directory is not empty.
   bool runs() const { return runs_; }
@@ -101,8 +115,11 @@ class Start {
         relay, request, servers_->Within(admin::kPerChange));
   }
   bool Look(std::string* waiting);
-  int LaunchHere(bool* found, std::string* message);
-  int LaunchThere(bool* found, std::string* message);
+  absl::StatusOr<kv::ServerProcess> AskStarter();
+  int LaunchHere(std::string* message);
+  int LaunchThere(const std::vector<std::string>& relays, std::string* message);
+  // The other servers of its host, or the open start ports of all of them.
+  std::vector<std::string> Relays(bool start_ports);
   bool CaughtUpIn(const kv::GroupInfo& group, uint64_t self,
                   const std::map<std::string, v1::GetStatusResponse>& statuses,
                   std::string* waiting);
@@ -117,18 +134,23 @@ class Start {
   // What each group's leader had committed when it was first seen.
   std::map<raft::GroupId, uint64_t> goals_;
   size_t silent_ = 0;  // servers of its groups, in the last look
+  bool found_ = false;
   bool runs_ = false;
   bool replace_ = false;
   std::string hopeless_;
 };
 
 int Start::Launch(std::string* message) {
-  bool found = false;
-  runs_ = false;
+  found_ = runs_ = false;
+  starter_ = {};
   message->clear();
-  int code = LaunchHere(&found, message);
-  if (!found) code = LaunchThere(&found, message);
-  if (found) return code;
+  int code = LaunchHere(message);
+  if (!found_) code = LaunchThere(Relays(/*start_ports=*/false), message);
+  if (!found_ && code == KV739_OK) {
+    code = LaunchThere(Relays(/*start_ports=*/true), message);
+    if (code == KV739_E_DENIED) return code;
+  }
+  if (found_) return code;
   *message = absl::StrCat(message->empty() ? "" : absl::StrCat(*message, "; "),
                           ByHand(address_, is_new_));
   return code == KV739_OK ? KV739_E_REFUSED : code;
@@ -155,7 +177,7 @@ int Start::Replace(std::string* message) {
   }
 }
 
-int Start::LaunchHere(bool* found, std::string* message) {
+int Start::LaunchHere(std::string* message) {
   // The supervisor's name for the cluster is made from its file.
   for (const uint64_t cluster :
        {servers_->map().cluster_id, file_map_.cluster_id}) {
@@ -163,7 +185,7 @@ int Start::LaunchHere(bool* found, std::string* message) {
     const auto started = kv::AskSupervisorAt(
         socket, {Verb::kStart, address_, is_new_, replace_, zone_});
     if (!started.ok() && IsElsewhere(started.status().code())) continue;
-    *found = true;
+    found_ = true;
     starter_.socket = socket;
     if (started.ok()) return KV739_OK;
     *message = std::string(started.status().message());
@@ -173,14 +195,42 @@ int Start::LaunchHere(bool* found, std::string* message) {
   return KV739_OK;
 }
 
-int Start::LaunchThere(bool* found, std::string* message) {
-  int code = KV739_OK;
-  for (const kv::NodeInfo& node : servers_->map().nodes) {
-    if (node.address.host != address_.host || node.address == address_ ||
-        node.state == kv::NodeState::kLeft) {
-      continue;
+std::vector<std::string> Start::Relays(bool start_ports) {
+  std::vector<std::string> relays;
+  const auto add = [&](const kv::Address& server) {
+    std::string relay =
+        (start_ports ? kv::StartPortOf(server) : server).ToString();
+    if (server.host == address_.host && relay != name_ &&
+        std::ranges::count(relays, relay) == 0) {
+      relays.push_back(std::move(relay));
     }
-    const std::string relay = node.address.ToString();
+  };
+  add(address_);
+  for (const kv::NodeInfo& node : servers_->map().nodes) {
+    if (start_ports || node.state != kv::NodeState::kLeft) add(node.address);
+  }
+  if (!start_ports) return relays;
+  for (const kv::NodeInfo& node : file_map_.nodes) add(node.address);
+  // A start port has no other service. Asking for one finds the open ports all
+  // at once, and whether they use TLS.
+  const v1::GetStatusRequest request;
+  std::vector<v1::GetStatusResponse> responses(relays.size());
+  std::vector<admin::Rpc> calls(relays.size());
+  for (size_t i = 0; i < calls.size(); ++i) {
+    calls[i] = {relays[i], &request, &responses[i]};
+  }
+  servers_->cluster().CallAll(&calls, servers_->Within(2 * admin::kPerServer));
+  relays.clear();
+  for (const admin::Rpc& call : calls) {
+    if (absl::IsUnimplemented(call.status)) relays.push_back(call.address);
+  }
+  return relays;
+}
+
+int Start::LaunchThere(const std::vector<std::string>& relays,
+                       std::string* message) {
+  int code = KV739_OK;
+  for (const std::string& relay : relays) {
     v1::StartServerRequest request;
     request.set_server(name_);
     request.set_is_new(is_new_);
@@ -188,7 +238,7 @@ int Start::LaunchThere(bool* found, std::string* message) {
     request.set_zone(zone_);
     const absl::Status status = AskRelay(relay, request).status();
     if (status.ok()) {
-      *found = true;
+      found_ = true;
       starter_.relay = relay;
       return KV739_OK;
     }
@@ -202,7 +252,7 @@ int Start::LaunchThere(bool* found, std::string* message) {
         code = Refusal(relay, status, message);
         continue;
       default:
-        *found = true;
+        found_ = true;
         starter_.relay = relay;
         runs_ = status.code() == absl::StatusCode::kAlreadyExists;
         return Refusal(relay, status, message);
@@ -211,25 +261,33 @@ int Start::LaunchThere(bool* found, std::string* message) {
   return code;
 }
 
-std::optional<std::string> Start::Ended() {
+absl::StatusOr<kv::ServerProcess> Start::AskStarter() {
   if (!starter_.socket.empty()) {
-    const auto process =
-        kv::AskSupervisorAt(starter_.socket, {Verb::kStatus, address_, false});
-    // A supervisor ends with the last of its servers.
-    if (absl::IsFailedPrecondition(process.status())) {
-      return "exited together with its supervisor";
-    }
-    if (!process.ok() || process->state != kv::ServerProcess::State::kEnded) {
-      return std::nullopt;
-    }
-    return process->how;
+    return kv::AskSupervisorAt(starter_.socket, {Verb::kStatus, address_});
   }
   v1::StartServerRequest request;
   request.set_server(name_);
   request.set_only_ask(true);
   const auto response = AskRelay(starter_.relay, request);
-  if (!response.ok() || response->ended().empty()) return std::nullopt;
-  return response->ended();
+  if (!response.ok()) return response.status();
+  using State = kv::ServerProcess::State;
+  return kv::ServerProcess{
+      .state = response->pid() != 0 ? State::kRunning : State::kUnknown,
+      .how = response->ended()};
+}
+
+std::optional<std::string> Start::Ended() {
+  const auto process = AskStarter();
+  // A supervisor may end with the last of its servers.
+  if (starter_.socket.empty()
+          ? absl::StrContains(process.status().message(),
+                              "onnection refused") &&
+                starter_.relay == kv::StartPortOf(address_).ToString()
+          : absl::IsFailedPrecondition(process.status())) {
+    return "exited together with its supervisor";
+  }
+  if (!process.ok() || process->how.empty()) return std::nullopt;
+  return process->how;
 }
 
 bool Start::Look(std::string* waiting) {
@@ -342,16 +400,17 @@ int StartServer(Client* client, const std::string& server, bool is_new,
   const kv::ClusterMap& file_map = client->file_map();
   Servers servers(client,
                   timeout_ms == 0 ? kDefaultMembershipTimeoutMs : timeout_ms);
-  const auto address = kv::Address::Parse(server);
+  auto address = kv::Address::Parse(server);
   const absl::Status valid =
       address.ok() ? kv::CheckZone(zone) : address.status();
   if (!valid.ok()) {
     *message = std::string(valid.message());
     return KV739_E_INVALID;
   }
-  const std::string name = address->ToString();
   const bool answered = servers.Refresh();
   if (!answered && servers.RejectsClient(message)) return KV739_E_DENIED;
+  address = servers.Find(server);
+  const std::string name = address->ToString();
   const kv::NodeInfo* node = servers.map().FindNode(*address);
   if (!is_new && node == nullptr && file_map.FindNode(*address) == nullptr) {
     return UnknownServer(server, servers.map(), message);
@@ -376,16 +435,21 @@ int StartServer(Client* client, const std::string& server, bool is_new,
     return KV739_E_REFUSED;
   }
   Start start(&servers, file_map, *address, is_new, zone);
-  const auto ended_by = std::chrono::steady_clock::now() + kEndingTimeout;
+  const auto began = std::chrono::steady_clock::now();
+  bool had_process = true;
   while (const int code = start.Launch(message)) {
     if (is_new && may_replace && start.runs()) {
       if (const int failed = start.Replace(message)) return failed;
       break;
     }
-    if (is_new || !start.runs() ||
-        std::chrono::steady_clock::now() >= ended_by || !servers.Pause()) {
-      return code;
-    }
+    // Its last process may be about to exit, or its start port about to open.
+    const auto waited = std::chrono::steady_clock::now() - began;
+    const bool retries =
+        start.found()
+            ? start.runs() && waited < kEndingTimeout &&
+                  (!is_new || std::exchange(had_process, start.HasProcess()))
+            : code == KV739_E_REFUSED && waited < kStartPortTimeout;
+    if (!retries || !servers.Pause()) return code;
   }
   std::string waiting = "is not responding yet";
   while (!start.CaughtUp(&waiting)) {

@@ -6,7 +6,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include <atomic>
 #include <cstring>
+#include <filesystem>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -21,9 +23,14 @@
 namespace kv739::client {
 namespace {
 
+// The stored form of the empty key. Every interface and file format has it.
+constexpr absl::string_view kEmptyKey = "kv739/empty-key";
+
 struct Process {
   std::mutex mutex;
   std::shared_ptr<Client> client;
+  std::string config;                 // of `client`
+  std::atomic<bool> lenient = false;  // KV739_CLASSIC, when it was opened
 };
 
 // Never destroyed: other threads may still call while the process exits.
@@ -72,11 +79,19 @@ std::shared_ptr<Client> Current() {
 }
 
 // One operation on the process's client: 0, 1 or -1.
-int RunSized(const kv739_operation& operation, kv739_result** result) {
+int RunSized(kv739_operation operation, kv739_result** result) {
   if (result != nullptr) *result = nullptr;
   kv739_client handle{Current()};
   if (handle.client == nullptr) {
     return FailClassic(KV739_E_CLOSED, "not initialized; call kv739_init");
+  }
+  if (operation.key.length == 0) {
+    if (!TheProcess().lenient) {
+      return FailClassic(KV739_E_INVALID,
+                         "the key is empty; set KV739_CLASSIC=lenient in the "
+                         "environment to allow that");
+    }
+    operation.key = {kEmptyKey.data(), kEmptyKey.size()};
   }
   const kv739_request request = RequestOf(operation);
   return std::max(kv739_client_execute(&handle, &request, 0, result), -1);
@@ -107,9 +122,9 @@ int CopyOut(const kv739_result& outcome, const char* what, char* buffer) {
 // Copies the result to `buffer` unless that is null.
 int RunOnText(int kind, const char* key, kv739_slice value, const char* what,
               char* buffer) {
+  if (key == nullptr) return FailClassic(KV739_E_INVALID, "the key is NULL");
   kv739_result* made = nullptr;
-  const int code =
-      RunSized({kind, {key, key == nullptr ? 0 : strlen(key)}, value}, &made);
+  const int code = RunSized({kind, {key, strlen(key)}, value}, &made);
   const std::unique_ptr<kv739_result> result(made);
   return code == 0 && buffer != nullptr ? CopyOut(*result, what, buffer) : code;
 }
@@ -123,15 +138,34 @@ int Init(const char* config) {
                   &options.connect_timeout_ms) != 0) {
     return -1;
   }
+  const bool lenient =
+      absl::NullSafeStringView(getenv("KV739_CLASSIC")) == "lenient";
+  if (lenient) kv739_allow_open_after_fork();
+  const std::string name(absl::NullSafeStringView(config));
   const std::lock_guard lock(process.mutex);
   if (process.client != nullptr && process.client->Forked()) {
     Abandon(&process.client);
   }
-  if (process.client != nullptr) {
+  std::error_code ignored;
+  if (process.client != nullptr &&
+      !(lenient &&
+        (name == process.config ||
+         std::filesystem::equivalent(name, process.config, ignored)))) {
     return FailClassic(KV739_E_INVALID,
-                       "already initialized; call kv739_shutdown first");
+                       "already initialized; call kv739_shutdown first. With "
+                       "KV739_CLASSIC=lenient in the environment, a second "
+                       "call with the same file succeeds");
   }
-  return OpenClient(config, options, {}, &process.client) == KV739_OK ? 0 : -1;
+  std::shared_ptr<Client> client;
+  if (OpenClient(config, options, {}, &client) != KV739_OK) return -1;
+  if (process.client != nullptr) {
+    client->Close();  // it has shown that the file is still valid
+    return 0;
+  }
+  process.client = std::move(client);
+  process.config = name;
+  process.lenient = lenient;
+  return 0;
 }
 
 int Shutdown() {

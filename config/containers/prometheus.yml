@@ -1,6 +1,7 @@
 # Scrapes the servers of compose.yaml.
 global:
   scrape_interval: 5s
+  evaluation_interval: 5s
   scrape_timeout: 4s
 
 rule_files:

@@ -29,6 +29,10 @@ constexpr absl::StatusCode kCodeWords[] = {
     absl::StatusCode::kInvalidArgument, absl::StatusCode::kUnavailable,
     absl::StatusCode::kInternal};
 
+// By SupervisorRequest::Verb.
+constexpr absl::string_view kVerbWords[] = {"start", "status", "peers",
+                                            "stopping", "outside"};
+
 // Words of people in one line.
 std::string OneLine(absl::string_view text) {
   std::string line(text.substr(0, kMaxSupervisorLine / 2));
@@ -116,8 +120,8 @@ std::string SupervisorSocketPath(uint64_t cluster_id) {
 std::string FormatRequest(const SupervisorRequest& request) {
   const std::string server = request.server.ToString();
   if (request.verb != SupervisorRequest::Verb::kStart) {
-    const bool peers = request.verb == SupervisorRequest::Verb::kPeers;
-    return absl::StrCat(peers ? "peers " : "status ", server);
+    return absl::StrCat(kVerbWords[static_cast<int>(request.verb)], " ",
+                        server);
   }
   return absl::StrCat("start ", server,
                       !request.is_new   ? " old"
@@ -137,9 +141,11 @@ absl::StatusOr<SupervisorRequest> ParseRequest(absl::string_view line) {
     request.replace = words[2] == "replace";
     if (words.size() == 4) request.zone = std::string(words[3]);
     if (absl::Status valid = CheckZone(request.zone); !valid.ok()) return valid;
-  } else if (words.size() == 2 && words[0] == "peers") {
-    request.verb = SupervisorRequest::Verb::kPeers;
-  } else if (words.size() != 2 || words[0] != "status") {
+  } else if (const auto* verb =
+                 std::find(kVerbWords + 1, std::end(kVerbWords), words[0]);
+             words.size() == 2 && verb != std::end(kVerbWords)) {
+    request.verb = static_cast<SupervisorRequest::Verb>(verb - kVerbWords);
+  } else {
     return absl::InvalidArgumentError(
         "expected \"start ADDRESS old|new|replace\" or \"status ADDRESS\"");
   }

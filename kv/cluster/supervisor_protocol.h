@@ -5,6 +5,8 @@
 //   start ADDRESS old|new|replace  ->  ok PID; a zone may follow new or replace
 //   status ADDRESS                 ->  running PID | ended CODE TEXT | unknown
 //   peers ADDRESS                  ->  peers LIST, some others that run
+//   stopping ADDRESS               ->  as status; it is stopped through the API
+//   outside ADDRESS                ->  as status; it exits as it is no member
 //   anything                       ->  error CODE TEXT
 //
 // CODE of `ended` is the exit code, or 128 + the signal; that of `error` is the
@@ -42,8 +44,16 @@ inline constexpr char kSupervisorVariable[] = "KV739_SUPERVISOR";
 std::string SupervisorDirectory();
 std::string SupervisorSocketPath(uint64_t cluster_id);
 
+// Where a supervisor takes start requests from other hosts while `server` does
+// not run. The server's own port stays closed, so that it looks dead to all.
+inline Address StartPortOf(Address server) {
+  constexpr int kDistance = 10'000;
+  server.port += server.port <= UINT16_MAX - kDistance ? kDistance : -kDistance;
+  return server;
+}
+
 struct SupervisorRequest {
-  enum class Verb : uint8_t { kStart, kStatus, kPeers };
+  enum class Verb : uint8_t { kStart, kStatus, kPeers, kStopping, kOutside };
   Verb verb = Verb::kStatus;
   Address server;
   bool is_new = false;  // kStart: on an empty data directory, to join

@@ -5,6 +5,7 @@
 #include <numeric>
 
 #include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
 
 namespace kv739::kv {
 namespace {
@@ -95,6 +96,41 @@ std::optional<size_t> GroupsAtZoneRisk(const ClusterMap& map) {
     if (ExcessVoters(zones) > 0) ++at_risk;
   }
   return at_risk;
+}
+
+size_t VotersOnSameHost(absl::Span<const NodeInfo> nodes,
+                        absl::Span<const raft::NodeId> voters,
+                        raft::NodeId candidate) {
+  const auto* own = std::ranges::find(nodes, candidate, &NodeInfo::id);
+  return absl::c_count_if(nodes, [&](const NodeInfo& node) {
+    return own != nodes.end() && absl::c_linear_search(voters, node.id) &&
+           node.address.host == own->address.host;
+  });
+}
+
+size_t HostsWithoutZones(const ClusterMap& map) {
+  absl::flat_hash_set<absl::string_view> hosts;
+  for (const NodeInfo& node : map.nodes) {
+    if (node.state == NodeState::kLeft) continue;
+    if (!node.zone.empty()) return 0;
+    hosts.insert(node.address.host);
+  }
+  return hosts.size();
+}
+
+std::optional<size_t> GroupsAtHostRisk(const ClusterMap& map,
+                                       absl::string_view host) {
+  if (HostsWithoutZones(map) < 2) return std::nullopt;
+  absl::flat_hash_set<raft::NodeId> there;
+  for (const NodeInfo& node : map.nodes) {
+    if (node.address.host == host) there.insert(node.id);
+  }
+  return absl::c_count_if(map.groups, [&](const GroupInfo& group) {
+    const auto on_host = absl::c_count_if(
+        group.members, [&](raft::NodeId id) { return there.contains(id); });
+    return group.state != GroupState::kForming &&
+           IsHostRisk(on_host, group.members.size());
+  });
 }
 
 std::vector<size_t> InitialOrder(absl::Span<const ServerLine> servers,

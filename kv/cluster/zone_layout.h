@@ -37,6 +37,24 @@ size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
 // The groups that have excess voters in a zone; none if no server has a zone.
 std::optional<size_t> GroupsAtZoneRisk(const ClusterMap& map);
 
+// How many of `voters` have the host name of `candidate`. It decides between
+// candidates that are equal by their zones.
+size_t VotersOnSameHost(absl::Span<const NodeInfo> nodes,
+                        absl::Span<const raft::NodeId> voters,
+                        raft::NodeId candidate);
+
+// The hosts that are the failure domains: 0 if any server has a zone.
+size_t HostsWithoutZones(const ClusterMap& map);
+
+// Whether a group would stop with a host that has `on_host` of its voters. A
+// host with one voter is not counted: it is no worse than its server.
+inline bool IsHostRisk(size_t on_host, size_t voters) {
+  return on_host > 1 && on_host > MostVotersPerZone(voters);
+}
+// Such groups of `host`; none if there are zones, or no other host.
+std::optional<size_t> GroupsAtHostRisk(const ClusterMap& map,
+                                       absl::string_view host);
+
 // The positions of `servers`, ordered so that consecutive runs of `group_size`
 // form the initial groups and the rest are spares. This is the order of the
 // file, unless all servers have zones and another order has fewer excess

@@ -624,6 +624,10 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
   if (map_.feature_level < kGenerationLevel && change.level >= kBackupLevel) {
     map_.restore.awaited = change.await_restore;
   }
+  // Only a new cluster takes this step; see Replica::RaiseLevel().
+  if (map_.feature_level < kGenerationLevel && change.level >= kHostLevel) {
+    map_.spread_over_hosts = true;
+  }
   map_.feature_level = change.level;
   if (change.level >= kGenerationLevel && map_.generation == 0) {
     map_.generation = change.generation;

@@ -323,7 +323,8 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
   if (!flags.supervised.empty()) {
     if (line.join)
       return Bad(
-          "--join applies to a single server and cannot be used with -c");
+          "--join applies to a single server and cannot be used with -c; omit "
+          "it, and run `kv739 member add` for each new server");
     if (line.redis || line.redis_port != 0) {
       return Bad(
           "with -c, each server has its own Redis port: set resp=PORT in the "
@@ -360,7 +361,9 @@ absl::StatusOr<CommandLine> Interpret(const CLI::App& app, const Flags& flags) {
   if (line.join && line.listen == kListenAuto) {
     return Bad(
         "--join needs --listen HOST:PORT: auto cannot find a server that is "
-        "not in the cluster yet");
+        "not in the cluster yet. Or omit --join, list the server in the "
+        "cluster "
+        "file, and run `kv739 member add`");
   }
   line.action = CommandLine::Action::kRunNode;
   if (!line.ByClusterFile() || !line.discover.empty()) return line;

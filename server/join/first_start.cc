@@ -150,12 +150,16 @@ constexpr NewIdRule kNewIdRules[] = {
 };
 
 absl::Status Stranger(const kv::Address& listen, const kv::ClusterMap& map) {
-  return absl::InvalidArgumentError(absl::StrCat(
+  absl::Status status = absl::InvalidArgumentError(absl::StrCat(
       listen.ToString(), " is not a member of the cluster (",
       kv::Counted(Addresses(map).size(), "server"), ", map epoch ", map.epoch,
-      "); to add it, start it with --join. If it is a member "
-      "under another name, use the name in the cluster map: ",
+      "); to add it, run `kv739 member add ", listen.ToString(),
+      "` if it has a supervisor (kv739d -c, or the service), or else start it "
+      "with --join. If it is a member under another name, use the name in the "
+      "cluster map: ",
       Names(Addresses(map))));
+  status.SetPayload(kNoMemberPayload, {});
+  return status;
 }
 
 }  // namespace

@@ -48,6 +48,10 @@ struct Asked {
   absl::StatusOr<InquiryReply> reply;
 };
 
+// Marks the error of a start that has found the cluster, but is no member of
+// it.
+inline constexpr char kNoMemberPayload[] = "kv739/no-member";
+
 bool IsRunning(const Asked& asked);
 
 // Who of those that do not answer need not be waited for.

@@ -389,7 +389,7 @@ void Startup::OnServersInFile() {
                                : start->reason);
   }
   if (inquiries_.AskSkipped()) return;
-  if (!start.ok()) return Fail(Usage(start.status().message()));
+  if (!start.ok()) return Fail(WithExit(start.status(), kExitUsage));
   if (options_.new_cluster && replies < asked.size()) {
     Note(LogLevel::kWarn, EventType::kServer,
          "starting without the servers that did not respond, because of "
@@ -505,9 +505,11 @@ void Startup::FailAsRemoved(const kv::ClusterMap& map) {
         options_.data_dir,
         " (on Kubernetes: its PersistentVolumeClaim and its pod)")));
   } else {
-    Fail(Usage(absl::StrCat(listen(), " (node ", FormatId(id.value()),
-                            ") has left the cluster; to add it again, start "
-                            "it with an empty data directory and --join")));
+    Fail(Usage(absl::StrCat(
+        listen(), " (node ", FormatId(id.value()),
+        ") has left the cluster; to add it again, empty its data directory, "
+        "and run `kv739 member add` if it has a supervisor, or else start it "
+        "with --join")));
   }
 }
 

@@ -255,17 +255,23 @@ ClusterPlanner::Change ClusterPlanner::BeginAgain(const View& view) {
 
 ClusterPlanner::Change ClusterPlanner::Close(const View& view) {
   const kv::ClusterMap& map = view.map;
+  // Clients may still ask a group what became of their last writes. While a
+  // removal waits, they get as long as they would for a group that is down.
+  const uint64_t stay =
+      std::ranges::count(map.nodes, kv::NodeState::kLeaving,
+                         &kv::NodeInfo::state) > 0
+          ? std::min(options_.retire_ticks, options_.lost_ticks)
+          : options_.retire_ticks;
   for (const kv::GroupInfo& group : map.groups) {
     if (!IsDrained(map, group)) continue;
-    // Clients may still ask it what became of their last writes.
     const uint64_t waited = view.waits.Drained(group.id);
-    if (waited >= options_.retire_ticks || IsLost(group.id)) {
+    if (waited >= stay || IsLost(group.id)) {
       return kv::CloseGroup{group.id};
     }
     Say(PlannerState::kClosing,
         absl::StrCat("group ", group.id.value(),
                      " has no slots left and will be closed in ",
-                     Left(waited, options_.retire_ticks)));
+                     Left(waited, stay)));
   }
   return std::nullopt;
 }
@@ -307,8 +313,12 @@ ClusterPlanner::Change ClusterPlanner::SpreadOverZones(const View& view) {
   const kv::ClusterMap& map = view.map;
   const bool due = (map.epoch != zones_epoch_ && map.moves.empty()) ||
                    view.now - zones_at_ >= options_.zone_ticks;
-  if (!due || view.waits.SameServers() < options_.calm_ticks ||
-      KV739_PLANTED(Z1_voters_stay_in_one_zone)) {
+  if (!due || KV739_PLANTED(Z1_voters_stay_in_one_zone)) return std::nullopt;
+  // The servers of a first start are complete, so no more are waited for.
+  const bool by_host = SpreadsOverHosts(map);
+  if (view.waits.SameServers() <
+      std::min(options_.calm_ticks,
+               by_host ? view.waits.Uptime() : options_.calm_ticks)) {
     return std::nullopt;
   }
   const auto fits = [&](const kv::DirectoryChange& change) {
@@ -336,7 +346,8 @@ ClusterPlanner::Change ClusterPlanner::SpreadOverZones(const View& view) {
   Say(PlannerState::kMoving,
       absl::StrCat(ServerName(map, exchange->first), " and ",
                    ServerName(map, exchange->second),
-                   " trade places, to spread voters over zones"));
+                   " trade places, to spread voters over ",
+                   by_host ? "hosts" : "zones"));
   return *exchange;
 }
 

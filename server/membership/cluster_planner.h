@@ -8,6 +8,7 @@
 //   feature level 0                           | nothing, until it rises
 //   a group that is to go, without slots      | closed after retire_ticks, or
 //                                             | lost_ticks without a majority
+//                                             | or while servers are leaving
 //   a group without slots whose servers are   | a new group continues without
 //   unreachable for give_up_ticks             | them if it can; others are
 //                                             | removed
@@ -19,7 +20,7 @@
 //   five spares more than are to be kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
 //   a zone has too many voters of a group     | two servers trade places, or
-//   (zone_spread.h)                           | four voters become five or
+//   (zone_spread.h), or a host without zones  | four voters become five or
 //                                             | three, calm_ticks after servers
 //                                             | have joined or were removed
 //   a server that is short of disk space      | its groups give slots away

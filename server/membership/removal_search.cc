@@ -364,9 +364,13 @@ bool EndStateSearch::Take(Group* group, Pool pool, bool needed) {
           return server.info->zone.empty() ||
                  voter->info->zone == server.info->zone;
         });
+    const auto on_same_host =
+        absl::c_count_if(group->voters, [&server](const Server* voter) {
+          return voter->info->address.host == server.info->address.host;
+        });
     return std::tuple(server.short_of_space,
                       server.places_now >= map_.groups_per_five, in_same_zone,
-                      !server.chosen, server.places_end);
+                      on_same_host, !server.chosen, server.places_end);
   };
   Server* best = nullptr;
   while (true) {

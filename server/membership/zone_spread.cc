@@ -88,12 +88,14 @@ ExchangeSearch::ExchangeSearch(
     : epoch_(map.epoch), fits_(fits) {
   absl::flat_hash_map<absl::string_view, size_t> zones;
   absl::flat_hash_map<raft::NodeId, Server> servers;
+  const bool by_host = SpreadsOverHosts(map);
   for (const kv::NodeInfo& node : map.nodes) {
+    const std::string& zone = by_host ? node.address.host : node.zone;
     Server& server = servers[node.id];
     server.id = node.id;
-    server.zone = zones.try_emplace(node.zone, zones.size()).first->second;
-    server.available = node.state == kv::NodeState::kActive &&
-                       !node.zone.empty() && is_there(node.id);
+    server.zone = zones.try_emplace(zone, zones.size()).first->second;
+    server.available = node.state == kv::NodeState::kActive && !zone.empty() &&
+                       is_there(node.id);
   }
   for (const kv::GroupInfo& group : map.groups) {
     if (!IsAtRest(group, is_there)) {
@@ -208,10 +210,14 @@ std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
   return chosen;
 }
 
+bool SpreadsOverHosts(const kv::ClusterMap& map) {
+  return map.spread_over_hosts && kv::HostsWithoutZones(map) >= 3;
+}
+
 std::optional<kv::ExchangeNodes> PlanExchange(
     const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
     absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits) {
-  if (!AllVotersHaveZones(map)) return std::nullopt;
+  if (!SpreadsOverHosts(map) && !AllVotersHaveZones(map)) return std::nullopt;
   return ExchangeSearch(map, is_there, fits).Run();
 }
 

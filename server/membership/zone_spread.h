@@ -19,13 +19,17 @@ namespace kv739::server {
 std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
                                          std::vector<raft::NodeId> spares);
 
+// Whether hosts take the place of zones in PlanExchange(). With two hosts, no
+// layout survives the loss of either.
+bool SpreadsOverHosts(const kv::ClusterMap& map);
+
 // The next exchange that `fits` accepts. Only reachable servers take part whose
 // groups are all serving, unchanged and completely reachable.
 //
 // An exchange lowers the total excess, or takes a spare into one group without
 // raising it, to free a server that then lowers it. So the exchanges end.
 //
-// None while a voter has no zone: zones are being introduced then.
+// None while only some voters have a zone: zones are being introduced then.
 std::optional<kv::ExchangeNodes> PlanExchange(
     const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there,
     absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits);

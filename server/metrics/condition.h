@@ -46,6 +46,8 @@ struct Condition {
   SecurityMonitor::Report security;
   int64_t token_expires_unix = 0;  // the earliest; 0: no token expires
   std::optional<uint64_t> groups_at_zone_risk = {};  // none: there are no zones
+  std::string host = {};
+  std::optional<uint64_t> groups_at_host_risk = {};   // of `host`
   std::map<std::string, std::string> strangers = {};  // as Strangers::Recent()
 
   // A write of the log that takes longer hangs.

@@ -194,6 +194,11 @@ class Builder {
             "Groups that have at least half of their voters in one zone.",
             *source.condition.groups_at_zone_risk);
     }
+    if (const auto groups = source.condition.groups_at_host_risk) {
+      Family(&out_, MetricType::Gauge, "kv739_groups_at_host_risk",
+             "Groups that have at least half of their voters on this host.")
+          .Add({{"host", source.condition.host}}, static_cast<double>(*groups));
+    }
     if (source.refused_clients) {
       Counter("kv739_clients_refused_total",
               "Client connections rejected because too many files were open.",

@@ -86,6 +86,11 @@ void Replica::RaiseLevel(const kv::ClusterMap& map,
                          DirectoryClient* directory) {
   std::optional<kv::RaiseLevel> raise = directory->levels().Decide(map);
   if (!raise) return;
+  // A cluster of the first releases takes two steps, so that it is not
+  // rearranged over hosts as a new one is.
+  if (options_.resumed && map.feature_level < kv::kGenerationLevel) {
+    raise->level = std::min(raise->level, kv::kHostLevel - 1);
+  }
   if (raise->level >= kv::kGenerationLevel)
     raise->generation = context_.random->Next() | 1;
   raise->await_restore =

@@ -64,6 +64,8 @@ struct HostOptions {
   bool portable_keys = false;
   // A new cluster serves no key until it has been restored.
   bool await_restore = false;
+  // This process did not take part in the cluster's first start.
+  bool resumed = false;
   KeeperOptions keeper;
   BalanceOptions balance;
   AuditOptions audit;

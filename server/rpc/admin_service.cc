@@ -39,6 +39,18 @@ bool IsPeerOfThisHost(absl::string_view peer) {
   return absl::StartsWith(peer, "unix:") || IsLocalAddress(HostOfPeer(peer));
 }
 
+absl::StatusOr<kv::SupervisorRequest> ToSupervisorRequest(
+    const v1::StartServerRequest& request) {
+  auto server = kv::Address::Parse(request.server());
+  const absl::Status valid =
+      server.ok() ? kv::CheckZone(request.zone()) : server.status();
+  if (!valid.ok()) return valid;
+  return kv::SupervisorRequest{
+      request.only_ask() ? kv::SupervisorRequest::Verb::kStatus
+                         : kv::SupervisorRequest::Verb::kStart,
+      *std::move(server), request.is_new(), request.replace(), request.zone()};
+}
+
 template <typename Request, typename Response>
 void AdminService::AddMethod(absl::string_view name,
                              Method<Request, Response> method) {
@@ -62,6 +74,7 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("RemoveGroup", &AdminService::RemoveGroup);
   AddMethod("SetBalancing", &AdminService::SetBalancing);
   AddMethod("SetLeaderZone", &AdminService::SetLeaderZone);
+  AddMethod("SpreadOverHosts", &AdminService::SpreadOverHosts);
   AddMethod("SetToken", &AdminService::SetToken);
   AddMethod("RemoveToken", &AdminService::RemoveToken);
   AddMethod("ListTokens", &AdminService::ListTokens);
@@ -271,6 +284,18 @@ void AdminService::SetLeaderZone(
          });
 }
 
+void AdminService::SpreadOverHosts(
+    UnaryCall<v1::SpreadOverHostsRequest, v1::SpreadOverHostsResponse>* call) {
+  Change(call, HttpRoute::kNo,
+         [](const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           // Servers of an earlier release must not find it in the log.
+           const auto after =
+               kv::ApplyDirectoryChange(&map, kv::SpreadOverHosts{});
+           if (!after.ok()) return after.status();
+           return kv::SpreadOverHosts{};
+         });
+}
+
 void AdminService::Compact(
     UnaryCall<v1::CompactRequest, v1::CompactResponse>* call) {
   if (Refuses(call, HttpRoute::kNo, rules_.compact != nullptr,
@@ -290,18 +315,12 @@ void AdminService::Compact(
 void AdminService::StartServer(
     UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call) {
   if (Refuses(call)) return;
-  const v1::StartServerRequest& request = call->request();
-  auto server = kv::Address::Parse(request.server());
-  const absl::Status valid =
-      server.ok() ? kv::CheckZone(request.zone()) : server.status();
-  if (!valid.ok()) {
-    call->Finish(ToGrpcStatus(valid));
+  auto request = ToSupervisorRequest(call->request());
+  if (!request.ok()) {
+    call->Finish(ToGrpcStatus(request.status()));
     return;
   }
-  const auto verb = request.only_ask() ? kv::SupervisorRequest::Verb::kStatus
-                                       : kv::SupervisorRequest::Verb::kStart;
-  supervisor_.Ask({verb, *std::move(server), request.is_new(),
-                   request.replace(), request.zone()},
+  supervisor_.Ask(*std::move(request),
                   [call = call->shared_from_this()](
                       absl::StatusOr<kv::ServerProcess> known) {
                     if (known.ok()) {

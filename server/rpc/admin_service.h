@@ -29,6 +29,10 @@ bool IsPeerOfThisHost(absl::string_view peer);
 // "10.0.0.1" of gRPC's "ipv4:10.0.0.1:4711"; empty for other kinds of peer.
 std::string HostOfPeer(absl::string_view peer);
 
+// INVALID_ARGUMENT for a malformed address or zone.
+absl::StatusOr<kv::SupervisorRequest> ToSupervisorRequest(
+    const v1::StartServerRequest& request);
+
 class AdminService {
  public:
   struct Rules {
@@ -110,6 +114,8 @@ class AdminService {
       UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call);
   void SetBalancing(
       UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call);
+  void SpreadOverHosts(
+      UnaryCall<v1::SpreadOverHostsRequest, v1::SpreadOverHostsResponse>* call);
   void SetLeaderZone(
       UnaryCall<v1::SetLeaderZoneRequest, v1::SetLeaderZoneResponse>* call);
   void SetToken(UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call);

@@ -19,6 +19,10 @@ absl::StatusOr<kv::ServerProcess> AskOurs(
 
 }  // namespace
 
+bool TellSupervisor(kv::SupervisorRequest::Verb verb, const kv::Address& self) {
+  return AskOurs({verb, self}).ok();
+}
+
 SupervisorRelay::~SupervisorRelay() {
   std::thread thread;
   {

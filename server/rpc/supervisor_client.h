@@ -15,6 +15,10 @@
 
 namespace kv739::server {
 
+// Tells the supervisor of this process, if it has one, why `self` is about to
+// exit. Returns whether it has one. Blocks for kv::kSupervisorTimeout at most.
+bool TellSupervisor(kv::SupervisorRequest::Verb verb, const kv::Address& self);
+
 // Asks the supervisor of this process, named by kSupervisorVariable in the
 // environment, and waits for kv::kSupervisorTimeout at most.
 // FAILED_PRECONDITION when there is none; other errors are the supervisor's.

@@ -172,6 +172,9 @@ void Change(Input* in) {
         break;
       case 14:
         change = kv::SetLeaderZone{std::string(in->Byte(), 'z')};
+        if (std::get<kv::SetLeaderZone>(change).zone.size() == 255) {
+          change = kv::SpreadOverHosts{};
+        }
         break;
       case 15:
         change = kv::ExchangeNodes{node(), node(), map.epoch};

@@ -135,6 +135,18 @@ foreach(case Identity Health)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
+# The acceptance test, and the rules of starting servers on separate hosts.
+function(kv739_hosts_test name labels timeout case)
+  add_test(NAME separate_hosts${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/separate_hosts.py --build ${PROJECT_BINARY_DIR} ${case})
+  set_tests_properties(separate_hosts${name} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout}
+    COST 60 SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endfunction()
+kv739_hosts_test("" integration 400 Life.test_one_server_on_each_host)
+kv739_hosts_test(_rules integration 400 Rules)
+kv739_hosts_test(_tls "integration;long" 600 Life.test_tls)
+kv739_hosts_test(_three_each "integration;long" 1800 Life.test_three_servers_on_each_host)
+
 # The adapters of interfaces.py for C and C++.
 add_executable(interface_program_c interface_program.c)
 add_executable(interface_program_cpp interface_program.cc)

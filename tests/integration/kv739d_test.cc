@@ -296,10 +296,15 @@ TEST_F(Kv739d, ListenAutoRunsTheServersOfThisHost) {
   const std::string one =
       absl::StrCat(Path("data"), "/",
                    absl::StrReplaceAll(cluster_.address(0), {{":", "-"}}));
-  std::filesystem::rename(one + "/identity", Path("data") + "/identity");
-  const Result refused = RunToEnd(arguments);
-  EXPECT_EQ(refused.code, 2) << refused.said;
-  EXPECT_THAT(refused.said, HasSubstr("is the data directory of one of them"));
+  for (const auto& entry : std::filesystem::directory_iterator(one)) {
+    std::filesystem::rename(entry, Path("data") / entry.path().filename());
+  }
+  PipedProcess again(Command(arguments));
+  EXPECT_TRUE(again.WaitUntilItSays(absl::StrCat(
+      "--listen ", cluster_.address(0), " --data ", Path("data"), "\n")))
+      << again.said();
+  EXPECT_TRUE(again.WaitUntilItSays("listening on " + cluster_.address(0)))
+      << again.said();
 }
 
 TEST_F(Kv739d, SupervisorThatIsKilledLeavesNoServers) {

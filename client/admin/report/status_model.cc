@@ -470,6 +470,19 @@ void AddEncryptionNotice(const ClusterAnswers& answers, ClusterView* view) {
       "status`");
 }
 
+// A server that has left is in the view only if the cluster file lists it.
+void AddFileNotice(ClusterView* view) {
+  std::vector<std::string> left;
+  for (const ServerView& server : view->servers) {
+    if (server.membership == "left") left.push_back(server.address);
+  }
+  if (left.empty()) return;
+  view->notices.push_back(absl::StrCat(
+      "the cluster file is out of date: it lists ",
+      Count(left.size(), "former member"), ", such as ", left.front(),
+      "; replace it on all hosts with the output of `kv739 member file`"));
+}
+
 // Several servers may report the same stranger.
 void AddWarnings(const ClusterAnswers& answers, ClusterView* view) {
   std::set<std::string> warnings;
@@ -591,6 +604,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     AddServerProblems(&view);
     AddWarnings(answers, &view);
     AddEncryptionNotice(answers, &view);
+    AddFileNotice(&view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {

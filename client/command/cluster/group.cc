@@ -277,6 +277,25 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   return kOk;
 }
 
+int SpreadOverHosts(Context& context, const Survey& cluster) {
+  if (cluster.view.feature_level < kv::kHostLevel) {
+    return context.Fail(
+        kNo, absl::StrCat("spreading over hosts requires feature level ",
+                          kv::kHostLevel, ": upgrade all servers"));
+  }
+  if (const int code = MakeChange<v1::SpreadOverHostsResponse>(
+          context, cluster, "cannot spread the voters over hosts",
+          v1::SpreadOverHostsRequest())) {
+    return code;
+  }
+  context.Confirm(cluster.view.balancing == "on"
+                      ? "voters are now spread over hosts; see `kv739 status`"
+                      : "voters will be spread over hosts after `kv739 "
+                        "rebalance resume`",
+                  {{"spread_over_hosts", true}});
+  return kOk;
+}
+
 int Rebalance(Context& context, const std::string& what, bool dry_run) {
   Survey cluster;
   const bool looks = dry_run || what == "status";
@@ -295,6 +314,7 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
     ShowBalance(context, cluster.view);
     return kOk;
   }
+  if (what == "hosts") return SpreadOverHosts(context, cluster);
   v1::SetBalancingRequest request;
   request.set_paused(what == "pause");
   if (const int code = MakeChange<v1::SetBalancingResponse>(
@@ -322,7 +342,8 @@ constexpr char kGroupRemoveHelp[] =
 
 constexpr char kRebalanceHelp[] =
     "The cluster moves slots automatically to balance its groups. A pause "
-    "stops new moves; moves in progress finish.";
+    "stops new moves; moves in progress finish. After `hosts`, a cluster "
+    "without zones also spreads its voters over its hosts, as new clusters do.";
 
 }  // namespace
 
@@ -362,8 +383,9 @@ void AddRebalance(Command* app) {
                {"kv739 rebalance pause"},
                [=](Context& c) { return Rebalance(c, *what, *dry_run); });
   rebalance
-      ->add_option("ACTION", *what, "pause, resume or status (default: resume)")
-      ->check(CLI::IsMember({"pause", "resume", "status"}));
+      ->add_option("ACTION", *what,
+                   "pause, resume, status or hosts (default: resume)")
+      ->check(CLI::IsMember({"pause", "resume", "status", "hosts"}));
   rebalance->add_flag("--dry-run", *dry_run, "Only show the planned moves");
   rebalance->footer(kRebalanceHelp);
 }

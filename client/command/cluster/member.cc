@@ -147,6 +147,40 @@ int MemberList(Context& context) {
   return kOk;
 }
 
+// The map lacks keep_spares and resp=, so these come from the present file.
+int MemberFile(Context& context) {
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster, context.QuickTimeout()))
+    return code;
+  const v1::GetMapResponse& map = *cluster.answers.map;
+  const kv::ClusterFile& file = cluster.client->file();
+  std::string text = map.hash_tags() ? "hash_tags=on\n" : "";
+  if (map.groups_per_five() > 1) {
+    absl::StrAppend(&text, "groups_per_five=", map.groups_per_five(), "\n");
+  }
+  if (file.keep_spares > 0) {
+    absl::StrAppend(&text, "keep_spares=", file.keep_spares, "\n");
+  }
+  for (const v1::Node& node : map.nodes()) {
+    if (node.state() == v1::LEFT) continue;
+    uint32_t resp_port = 0;
+    for (const kv::ServerLine& line : file.servers) {
+      if (line.address.ToString() == node.address()) resp_port = line.resp_port;
+    }
+    text += node.address();
+    for (const auto& [name, port] :
+         {std::pair{" metrics=", node.metrics_port()},
+          {" http=", node.http_port()},
+          {" resp=", resp_port}}) {
+      if (port != 0) absl::StrAppend(&text, name, port);
+    }
+    absl::StrAppend(&text, node.zone().empty() ? "" : " zone=", node.zone(),
+                    "\n");
+  }
+  context.Show(text, {{"epoch", cluster.view.epoch}, {"file", text}});
+  return kOk;
+}
+
 int MemberSet(Context& context, uint64_t group,
               std::vector<std::string> servers, bool wait) {
   Survey cluster;
@@ -198,7 +232,8 @@ int MemberSet(Context& context, uint64_t group,
 }
 
 constexpr char kJoinHelp[] =
-    "Requires a supervisor (`kv739d -c`) on the new server's host. Otherwise "
+    "Requires a supervisor on the new server's host: `kv739d -c`, or the "
+    "service with a cluster file that lists the server. Otherwise "
     "run `kv739d --join` there. Waits up to 120 s (--timeout) for the server "
     "to catch up. If the supervisor has $KV739_ZONE, that is the default zone, "
     "and replaces --zone when the server restarts.";
@@ -209,7 +244,7 @@ constexpr char kLeaveHelp[] =
     "it even if the command is interrupted. Spares replace the servers; "
     "without "
     "spares, groups shrink. If a group would have fewer than three voters, a "
-    "group moves its slots away and closes, which takes at least ten minutes.";
+    "group moves its slots away and closes, which takes at least 30 s.";
 
 }  // namespace
 
@@ -218,6 +253,8 @@ void AddMember(Command* app) {
       app->AddParent("member", "List, add or remove cluster members");
   member->Add("list", "List servers and their roles in each group",
               {"kv739 member list"}, MemberList);
+  member->Add("file", "Print a cluster file with the current members",
+              {"kv739 member file > new.conf"}, MemberFile);
 
   auto* const address = app->Keep<std::string>();
   auto* const zone = app->Keep<std::string>();

@@ -11,8 +11,9 @@ namespace kv739::command {
 namespace {
 
 constexpr char kStartHelp[] =
-    "Requires a supervisor (`kv739d -c`) on the server's host. If you "
-    "installed the packages, run `systemctl start kv739d` there instead. Waits "
+    "Requires a supervisor on the server's host: `kv739d -c`, or the service "
+    "with KV739_SUPERVISE=1 in /etc/kv739/kv739d.env. Otherwise run `systemctl "
+    "restart kv739d` there. Waits "
     "up to 120 s (--timeout) for the server to catch up.";
 
 int ServerList(Context& context) {

@@ -52,9 +52,11 @@ std::string VerdictLine(const ClusterView& view, bool use_color) {
   const auto spares =
       std::count_if(view.servers.begin(), view.servers.end(),
                     [](const ServerView& server) { return server.spare; });
+  const size_t left =
+      std::ranges::count(view.servers, "left", &ServerView::membership);
   std::string line = absl::StrCat(
       "cluster ", HexId(view.cluster_id), " · epoch ", view.epoch, " · ",
-      Count(view.servers.size(), "server"), " · ",
+      Count(view.servers.size() - left, "server"), " · ",
       Count(view.groups.size(), "group"),
       spares == 0 ? "" : absl::StrCat(", ", Count(spares, "spare")), " · ");
   if (view.verdict == Verdict::kOk) {
@@ -271,6 +273,10 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   };
   if (view.verdict != Verdict::kUnreachable) {
     add(HeadlineText(view), Color::kBold);
+  } else {
+    add("If the listed servers were replaced, `kv739 -c MEMBER member file` "
+        "prints the current cluster file.",
+        Color::kNone);
   }
   std::vector<std::string> outages;
   outages.reserve(view.outages.size());

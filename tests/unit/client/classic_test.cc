@@ -163,7 +163,26 @@ TEST_F(ClassicTest, Strings) {
 TEST_F(ClassicTest, SecondInitIsRefused) {
   EXPECT_EQ(kv739_init(cluster_.config_file().c_str()), -1);
   EXPECT_THAT(kv739_last_error(), HasSubstr("already initialized"));
+  EXPECT_THAT(kv739_last_error(), HasSubstr("KV739_CLASSIC=lenient"));
   EXPECT_EQ(kv739_put("k", "v", nullptr), 1);
+}
+
+TEST_F(ClassicTest, LenientCallsTakeTheEmptyKeyAndASecondInit) {
+  EXPECT_EQ(kv739_put("", "v", nullptr), -1);
+  EXPECT_THAT(kv739_last_error(), HasSubstr("KV739_CLASSIC=lenient"));
+  ASSERT_EQ(kv739_shutdown(), 0);
+  setenv("KV739_CLASSIC", "lenient", 1);
+  EXPECT_EQ(kv739_init(cluster_.config_file()), 0);
+  EXPECT_EQ(kv739_init(cluster_.config_file()), 0) << kv739_last_error();
+  EXPECT_EQ(kv739_init("/nonexistent/file"), -1);
+  unsetenv("KV739_CLASSIC");
+  EXPECT_EQ(kv739_put("", "v", nullptr), 1) << kv739_last_error();
+  EXPECT_EQ(kv739_put(nullptr, "v", nullptr), -1);
+  for (const std::string key : {"", "kv739/empty-key"}) {
+    std::string value;
+    EXPECT_EQ(kv739_get(key, value), 0);
+    EXPECT_EQ(value, "v");
+  }
 }
 
 TEST(ClassicLifeTest, NothingBeforeInit) {

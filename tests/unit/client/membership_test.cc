@@ -331,6 +331,15 @@ TEST_F(StartTest, OneThatRunsIsRefused) {
   EXPECT_EQ(kv739_client_start(client_, "nonsense", 1, 0), KV739_E_INVALID);
 }
 
+TEST_F(StartTest, TakesAnySpellingOfAServer) {
+  const std::string name = cluster_->address(2);
+  const std::string other =
+      (name.starts_with("localhost") ? "127.0.0.1" : "localhost") +
+      name.substr(name.rfind(':'));
+  EXPECT_EQ(kv739_client_start(client_, other.c_str(), 0, 0), KV739_E_REFUSED);
+  EXPECT_THAT(kv739_last_error(), HasSubstr(name + " is already running"));
+}
+
 TEST_F(StartTest, SaysWhatToRunWhereNobodyCanStartIt) {
   cluster_->Stop(2);
   EXPECT_EQ(Start(2, 0), KV739_E_REFUSED);

@@ -132,6 +132,24 @@ TEST_F(SupervisorSocketTest, StartsAServerAgainThatHasEnded) {
   EXPECT_FALSE(std::filesystem::exists(socket_));
 }
 
+TEST_F(SupervisorSocketTest, OutlivesServersThatWereStoppedThroughTheApi) {
+  SupervisorConfig config = Config();
+  config.stays = true;
+  StartBoth(config);
+  const auto stop = [&](const char* server, SupervisorRequest::Verb verb) {
+    const auto process = kv::AskSupervisorAt(socket_, {verb, Parse(server)});
+    ASSERT_TRUE(process.ok()) << process.status();
+    ASSERT_EQ(kill(static_cast<pid_t>(process->pid), SIGKILL), 0);
+    WaitUntilSaid(absl::StrCat("(process ", process->pid, ") was killed"));
+  };
+  stop(kOne, SupervisorRequest::Verb::kStopping);
+  stop(kTwo, SupervisorRequest::Verb::kStatus);  // a crash
+  ASSERT_TRUE(Ask(kOne, false).ok());
+  // Now no server waits for a start, so a crash of the last one ends it.
+  stop(kOne, SupervisorRequest::Verb::kStatus);
+  EXPECT_EQ(Wait(), 1) << said_;
+}
+
 TEST_F(SupervisorSocketTest, StartsNewServersOnEmptyDirectoriesAlone) {
   StartBoth(Config());
   auto started = Ask(kThree, false);

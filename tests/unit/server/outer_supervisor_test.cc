@@ -13,6 +13,7 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
+#include "server/host_launch.h"
 #include "server/os/local_address.h"
 #include "server/os/service_manager.h"
 #include "server/stop_signals.h"
@@ -194,6 +195,22 @@ TEST_F(SupervisorTest, ServersAreOutsideOfItsProcessGroup) {
   ASSERT_EQ(sscanf(said_.c_str() + at, "\ngroup %d %d", &group, &pid), 2);
   EXPECT_EQ(group, pid);
   EXPECT_NE(group, getpgrp());
+}
+
+absl::StatusOr<std::vector<SupervisedServer>> ServersOfThisHost(
+    const kv::ClusterFile& cluster, const std::string& cluster_path,
+    const std::string& data_root, const std::string& settings,
+    const std::string& program) {
+  CommandLine line;
+  line.action = CommandLine::Action::kRunSupervisor;
+  line.cluster = cluster_path;
+  line.data_root = data_root;
+  line.settings = settings;
+  Configuration found;
+  found.cluster = cluster;
+  const auto config = HostSupervisor({program}, line, found);
+  if (!config.ok()) return config.status();
+  return config->servers;
 }
 
 TEST(ServersOfThisHost, AreThoseWithAnAddressHere) {

@@ -268,6 +268,33 @@ TEST(ClusterPlannerTest, ADrainedGroupIsClosedAndItsServersStayFree) {
   EXPECT_FALSE(world.Wait(3 * kCalm)) << "no new group of them";
 }
 
+TEST(ClusterPlannerTest, ARemovalDoesNotWaitLongForADrainedGroup) {
+  PlannerWorld world(10);
+  const NodeId leaving = world.map.groups[1].target[0];
+  ASSERT_TRUE(world.Do(kv::RemoveNode{leaving, {}, {GroupId(1)}}).ok());
+  while (world.Held(1) > 0) {
+    ASSERT_NE(As<kv::StartMove>(world.Wait(2 * kCalm)), nullptr);
+    world.EndMoves();
+  }
+  EXPECT_FALSE(world.Wait(kLost - 1)) << "clients may still retry";
+  EXPECT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
+}
+
+TEST(ClusterPlannerTest, HostsAreSpreadAtOnceOnlyAfterTheFirstStart) {
+  PlannerWorld world(6);
+  for (int i = 0; i < 3; ++i) {
+    world.map.nodes[i].address = {"h0", static_cast<uint16_t>(5000 + i)};
+  }
+  ASSERT_TRUE(world.Do(kv::RaiseLevel{kv::kHostLevel, 0, 1}).ok());
+  const kv::ClusterMap first = world.map;
+  EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(2)), nullptr);
+  EXPECT_FALSE(world.Wait(2 * kCalm));
+  world.map = first;
+  world.Join(100, 1);
+  EXPECT_FALSE(world.Wait(kCalm - 1));
+  EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(kCalm * 3)), nullptr);
+}
+
 TEST(ClusterPlannerTest, PausedAndHeldItBeginsNothing) {
   PlannerWorld world(10);
   ASSERT_TRUE(world.Do(kv::DrainGroup{GroupId(1)}).ok());

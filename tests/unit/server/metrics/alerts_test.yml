@@ -413,6 +413,22 @@ tests:
               summary: a group does not survive the loss of one zone; kv739 status names it
               runbook: docs/operating/runbooks.md#kv739zonerisk
 
+  - name: a host keeps the majority of a group for an hour
+    interval: 1m
+    input_series:
+      - series: 'kv739_groups_at_host_risk{job="kv739", instance="A", host="db1"}'
+        values: '1x70'
+      - series: 'kv739_groups_at_host_risk{job="kv739", instance="B", host="db2"}'
+        values: '0x70'
+    alert_rule_test:
+      - eval_time: 65m
+        alertname: Kv739HostRisk
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, host: db1}
+            exp_annotations:
+              summary: a group does not survive the loss of host db1; kv739 status names it
+              runbook: docs/operating/runbooks.md#kv739hostrisk
+
   - name: a namespace comes near one of its two quotas
     interval: 1m
     input_series:

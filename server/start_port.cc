@@ -1,0 +1,204 @@
+#include "server/start_port.h"
+
+#include <grpcpp/resource_quota.h>
+#include <grpcpp/server.h>
+#include <grpcpp/server_builder.h>
+
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "kv/cluster/supervisor_protocol.h"
+#include "kv739/v1/admin.grpc.pb.h"
+#include "server/auth/access_setup.h"
+#include "server/base/clock.h"
+#include "server/join/data_directory.h"
+#include "server/join/encryption.h"
+#include "server/join/inquiries.h"
+#include "server/join/node_questions.h"
+#include "server/log/logging.h"
+#include "server/membership/map_file.h"
+#include "server/os/bind_address.h"
+#include "server/peer/acceptor.h"
+#include "server/rpc/admin_service.h"
+#include "server/rpc/credentials.h"
+#include "server/rpc/grpc_status.h"
+
+namespace kv739::server {
+namespace {
+
+// The saved cluster map's servers, and then those of the cluster file.
+std::vector<kv::Address> KnownServers(const Configuration& found,
+                                      const std::string& data) {
+  std::vector<kv::Address> servers;
+  const auto map =
+      ReadMapFile(DataDirectory::MapPath(data),
+                  ReadKeyring(found.settings, data).value_or(kv::Keyring()))
+          .value_or(nullptr);
+  if (map != nullptr) {
+    for (const kv::NodeInfo& node : map->nodes) servers.push_back(node.address);
+  }
+  for (const kv::ServerLine& line : found.cluster->servers) {
+    servers.push_back(line.address);
+  }
+  return servers;
+}
+
+class GrpcStartPort : public StartPort, private v1::Admin::Service {
+ public:
+  GrpcStartPort(kv::Address server, std::string data, std::string socket,
+                ReadConfiguration read)
+      : server_(std::move(server)),
+        data_(std::move(data)),
+        socket_(std::move(socket)),
+        read_(std::move(read)) {}
+
+  ~GrpcStartPort() override {
+    if (acceptor_ != nullptr) {
+      poller_.Stop();
+      acceptor_->Stop();
+    }
+    if (grpc_ != nullptr) grpc_->Shutdown(gpr_now(GPR_CLOCK_MONOTONIC));
+  }
+
+  absl::Status Open() {
+    const absl::StatusOr<Configuration> found = read_();
+    if (!found.ok()) return found.status();
+    const Settings& settings = found->settings;
+    tls_mode_ = settings.tls_mode;
+    auto access = MakeAccess(tls_mode_,
+                             {settings.tls_ca, settings.tls_certificate,
+                              settings.tls_key, settings.tls_revoked},
+                             /*kernel_tls=*/false, {});
+    if (!access.ok()) return access.status();
+    access_ = *std::move(access);
+    const auto bind =
+        ChooseBindAddress(settings.bind, server_, KnownServers(*found, data_));
+    if (!bind.ok()) return bind.status();
+    auto listening = ListenOn(absl::StrCat(bind->substr(0, bind->rfind(':')),
+                                           ":", kv::StartPortOf(server_).port));
+    if (!listening.ok()) return listening.status();
+    grpc::ServerBuilder builder;
+    builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxThreads));
+    builder.SetMaxReceiveMessageSize(kv::kMaxSupervisorLine);
+    builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
+    door_ = std::make_unique<GrpcDoor>(access_, &builder);
+    builder.RegisterService(this);
+    grpc_ = builder.BuildAndStart();
+    if (grpc_ == nullptr) return absl::InternalError("cannot start gRPC");
+    Acceptor::Options options;
+    options.access = access_;
+    options.on_peer = [](Stream, const PeerIdentity&) {};
+    options.on_bad_peer = [](int, const absl::Status&) {};
+    options.on_client = [](Stream) {};
+    options.on_other = [this](Socket socket, int listener, bool tls) {
+      if (tls) access_->tls()->Refresh().IgnoreError();
+      door_->Take(std::move(socket), listener, tls);
+    };
+    acceptor_ = std::make_unique<Acceptor>(
+        &poller_, std::move(listening->sockets), std::move(options));
+    acceptor_->Start();
+    poller_.Start();
+    return absl::OkStatus();
+  }
+
+ private:
+  static constexpr int kMaxThreads = 16;
+
+  grpc::Status StartServer(grpc::ServerContext* context,
+                           const v1::StartServerRequest* request,
+                           v1::StartServerResponse* response) override {
+    auto asked = ToSupervisorRequest(*request);
+    if (absl::Status may = Permitted(*context); !may.ok()) asked = may;
+    const auto process =
+        asked.ok() ? kv::AskSupervisorAt(socket_, *asked) : asked.status();
+    if (!process.ok()) return ToGrpcStatus(process.status());
+    if (!request->only_ask()) {
+      LogInfo(EventType::kSecurity, context->peer(), " has started ",
+              asked->server.ToString());
+    }
+    response->set_pid(process->pid);
+    response->set_ended(process->how);
+    return grpc::Status::OK;
+  }
+
+  absl::Status Permitted(const grpc::ServerContext& context) const {
+    const absl::StatusOr<Configuration> found = read_();
+    if (!found.ok() || found->settings.tls_mode != tls_mode_) {
+      return absl::PermissionDeniedError(
+          "the settings of its host have changed; restart kv739d there");
+    }
+    const auto& metadata = context.client_metadata();
+    std::shared_ptr<const kv::ClusterMap> map;
+    if (access_->tls() != nullptr && metadata.contains("authorization")) {
+      map = RunningMap(*found);
+      if (map == nullptr) {
+        return absl::PermissionDeniedError(
+            "a token cannot be checked while no server of the cluster runs; "
+            "start the first server with an admin certificate (--cert and "
+            "--key), or restart kv739d on its host");
+      }
+    }
+    Callers callers(std::make_shared<Access>(access_->mode(), access_->tls(),
+                                             [map] { return map; }));
+    absl::Status may = callers.Check(context, CallerMust::kBeOperator);
+    if (may.ok() && callers.Of(context).value_or(nullptr) == nullptr) {
+      may = HostTrust{found->settings.trust_local,
+                      found->settings.allow_remote_admin}
+                .CheckAdmin(IsPeerOfThisHost(context.peer()), context.peer());
+    }
+    const auto wanted = metadata.find(kClusterMetadata);
+    const auto own = DataDirectory::ReadIdentity(data_);
+    if (may.ok() && wanted != metadata.end() && own.ok() &&
+        !wanted->second.starts_with(FormatId(own->cluster_id))) {
+      return absl::PermissionDeniedError(absl::StrCat(
+          "its data belongs to another cluster, ", FormatId(own->cluster_id)));
+    }
+    return may;
+  }
+
+  // The saved map may have a token that was removed later, so tokens are
+  // checked against that of a running server. Null if none responds in time.
+  std::shared_ptr<const kv::ClusterMap> RunningMap(
+      const Configuration& found) const {
+    const absl::Time end = MonotonicTime() + 4 * kInquireTimeout;
+    const auto own = DataDirectory::ReadIdentity(data_);
+    const auto inquire = OverTheNetwork(nullptr, Credentials(access_)).inquire;
+    for (const kv::Address& other : KnownServers(found, data_)) {
+      if (MonotonicTime() >= end) break;
+      const auto reply = inquire(other, server_, kInquireTimeout);
+      if (reply.ok() && !reply->is_new &&
+          (!own.ok() || own->cluster_id == reply->map->cluster_id)) {
+        return reply->map;
+      }
+    }
+    return nullptr;
+  }
+
+  const kv::Address server_;
+  const std::string data_;
+  const std::string socket_;
+  const ReadConfiguration read_;
+  std::string tls_mode_;
+  std::shared_ptr<const Access> access_;  // knows no tokens
+  Poller poller_;
+  std::unique_ptr<GrpcDoor> door_;
+  std::unique_ptr<grpc::Server> grpc_;
+  std::unique_ptr<Acceptor> acceptor_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<StartPort>> OpenStartPort(
+    const SupervisedServer& server, const std::string& socket,
+    ReadConfiguration read) {
+  auto address = kv::Address::Parse(server.address);
+  if (!address.ok()) return address.status();
+  auto port = std::make_unique<GrpcStartPort>(*std::move(address), server.data,
+                                              socket, std::move(read));
+  if (absl::Status status = port->Open(); !status.ok()) return status;
+  return port;
+}
+
+}  // namespace kv739::server
