@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -11,9 +12,10 @@
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/console_url.h"
 #include "server/join/data_directory.h"
+#include "server/join/encryption.h"
 #include "server/log/logging.h"
+#include "server/membership/map_file.h"
 #include "server/os/local_address.h"
-#include "server/owned_servers.h"
 
 namespace kv739::server {
 namespace {
@@ -23,15 +25,12 @@ namespace {
 // has data keeps its directory when the number of servers changes.
 std::string DataDirectoryOf(const kv::Address& address, const CommandLine& line,
                             const Configuration& found) {
-  if (line.action == CommandLine::Action::kRunSupervisor) {
-    return DataDirectoryBelow(line.data_root, address);
-  }
-  const std::string& root =
-      line.listen == kListenAuto ? line.data_root : found.data.text;
+  const std::string& root = line.data_root;
+  std::string below = DataDirectoryBelow(root, address);
+  if (line.action == CommandLine::Action::kRunSupervisor) return below;
   const auto identity = DataDirectory::ReadIdentity(root);
   const auto owner = kv::Address::Parse(identity.ok() ? identity->address : "");
   if (owner.ok() && kv::FindSpelling(address, {*owner})) return root;
-  std::string below = DataDirectoryBelow(root, address);
   std::string beside = DataDirectoryBelow(MembersRoot(root), address);
   if (DataDirectory::HasIdentity(below).value_or(false)) return below;
   if (DataDirectory::HasIdentity(beside).value_or(false)) return beside;
@@ -44,8 +43,7 @@ std::string DataDirectoryOf(const kv::Address& address, const CommandLine& line,
 std::vector<OwnedServer> OwnedServersOf(const CommandLine& line,
                                         const Configuration& found) {
   const bool one_root = line.action == CommandLine::Action::kRunSupervisor;
-  const std::string& root =
-      one_root || line.listen == kListenAuto ? line.data_root : found.data.text;
+  const std::string& root = line.data_root;
   std::vector<OwnedServer> owned =
       FindOwnedServers(root, found.settings, !one_root);
   if (!one_root) {
@@ -92,8 +90,57 @@ bool IsSuperviseOn() {
 
 }  // namespace
 
-absl::Status FindDataOfAuto(CommandLine* line, Configuration* found) {
+std::string MembersRoot(const std::string& data) {
+  std::error_code ignored;
+  std::filesystem::path path =
+      std::filesystem::absolute(data, ignored).lexically_normal();
+  if (!path.has_filename()) path = path.parent_path();
+  return path.string() + "-members";
+}
+
+std::vector<OwnedServer> FindOwnedServers(const std::string& root,
+                                          const Settings& settings,
+                                          bool or_in_root) {
+  std::vector<std::string> paths;
+  if (or_in_root) paths.push_back(root);
+  std::error_code error;
+  std::error_code ignored;
+  for (std::filesystem::directory_iterator it(root, error), end;
+       !error && it != end; it.increment(error)) {
+    if (it->is_directory(ignored)) paths.push_back(it->path().string());
+  }
+  std::ranges::sort(paths);
+  std::vector<OwnedServer> servers;
+  for (const std::string& path : paths) {
+    const auto identity = DataDirectory::ReadIdentity(path);
+    if (!identity.ok()) {
+      if (absl::IsNotFound(identity.status())) continue;
+      LogWarn(EventType::kStorage, "skipping ", path, ": ",
+              identity.status().message());
+      continue;
+    }
+    const auto address = kv::Address::Parse(identity->address);
+    if (!address.ok() ||
+        (path != root && DataDirectoryBelow(root, *address) != path)) {
+      continue;
+    }
+    // A server reports itself if its keys or its map cannot be read.
+    const auto read =
+        ReadMapFile(DataDirectory::MapPath(path),
+                    ReadKeyring(settings, path).value_or(kv::Keyring()));
+    if (read.ok() && *read == nullptr) continue;
+    const auto map = read.value_or(nullptr);
+    const kv::NodeInfo* node =
+        map != nullptr ? map->FindNode(identity->node) : nullptr;
+    servers.push_back({*address, path, map,
+                       node != nullptr && node->state == kv::NodeState::kLeft});
+  }
+  return servers;
+}
+
+absl::Status FindDataRoot(CommandLine* line, Configuration* found) {
   if (found->data) line->data_root = found->data.text;
+  if (line->listen != kListenAuto) return absl::OkStatus();
   if (found->self) {
     std::string data = DataDirectoryOf(*found->self, *line, *found);
     if (data != line->data_root) found->data.text = std::move(data);
@@ -114,9 +161,7 @@ absl::Status FindDataOfAuto(CommandLine* line, Configuration* found) {
 
 bool NeedsSupervisor(const CommandLine& line, const Configuration& found) {
   if (line.cluster.empty()) return false;
-  if (IsSuperviseOn() || SuperviseValue() == kSuperviseToJoin) {
-    return true;
-  }
+  if (IsSuperviseOn() || SuperviseValue() == kSuperviseToJoin) return true;
   return line.listen == kListenAuto &&
          std::ranges::any_of(
              OwnedServersOf(line, found), [&](const OwnedServer& server) {

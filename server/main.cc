@@ -40,7 +40,6 @@
 #include "server/rpc/supervisor_client.h"
 #include "server/signal_watcher.h"
 #include "server/single_launch.h"
-#include "server/start_port.h"
 #include "server/supervisor.h"
 
 namespace kv739::server {
@@ -289,6 +288,8 @@ int Supervise(const CommandLine& line, const Configuration& found,
                     kExitFailure);
   }
   arguments.insert(arguments.begin(), program);
+  // It reads the master key, for the servers' saved maps.
+  if (!settings.encryption_key_file.empty()) ::prctl(PR_SET_DUMPABLE, 0);
   if (!found.single) {
     for (const std::string& notice : found.notices) {
       LogInfo(EventType::kServer, notice);
@@ -299,12 +300,7 @@ int Supervise(const CommandLine& line, const Configuration& found,
                    : HostSupervisor(arguments, line, found);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
   ::unsetenv(kSuperviseVariable);
-  config->open_start_port =
-      [&line, socket = config->socket](const SupervisedServer& server) {
-        return OpenStartPort(server, socket, [&line] {
-          return LoadConfiguration(line, /*resumes=*/true);
-        });
-      };
+  config->read = [&line] { return LoadConfiguration(line, /*resumes=*/true); };
   return RunSupervisor(*std::move(config));
 }
 
@@ -348,8 +344,8 @@ int Main(int argc, const char* const* argv) {
   if (line->action == CommandLine::Action::kPrintSettings) {
     return Print(found->ToYaml());
   }
-  if (line->listen == kListenAuto) {
-    const absl::Status status = FindDataOfAuto(&*line, &*found);
+  if (line->action != CommandLine::Action::kRunSupervisor) {
+    const absl::Status status = FindDataRoot(&*line, &*found);
     if (!status.ok()) return Complain(status, kExitUsage);
   }
   const bool supervises =

@@ -6,6 +6,7 @@
 #include "kv/cluster/zone_layout.h"
 #include "server/join/node_questions.h"
 #include "server/log/logging.h"
+#include "server/membership/zone_spread.h"
 #include "server/node_replication.h"
 #include "server/os/open_files.h"
 #include "server/os/process_end.h"
@@ -69,6 +70,8 @@ absl::Status NodeReplication::Listen() {
     std::vector<std::string> notices = identity_->security()->Read().notices;
     std::string tokens = TokenExpiryNotice(*maps_.Get(), absl::Now());
     if (!tokens.empty()) notices.push_back(std::move(tokens));
+    std::string host = HostRiskNotice(*maps_.Get(), self_.address.host);
+    if (!host.empty()) notices.push_back(std::move(host));
     if (settings_.encryption_accept_plaintext) {
       notices.emplace_back(
           "encryption.accept_plaintext is set; remove it after the conversion");

@@ -12,11 +12,11 @@
 #include "absl/strings/str_format.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
+#include "server/host_launch.h"
 #include "server/join/data_directory.h"
 #include "server/log/logging.h"
 #include "server/os/bind_address.h"
 #include "server/os/listen_address.h"
-#include "server/owned_servers.h"
 
 namespace kv739::server {
 namespace {

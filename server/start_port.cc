@@ -1,29 +1,25 @@
-#include "server/start_port.h"
-
-#include <grpcpp/resource_quota.h>
-#include <grpcpp/server.h>
-#include <grpcpp/server_builder.h>
-
+// The StartPort of supervisor.h.
+#include <optional>
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "server/auth/access_setup.h"
+#include "server/auth/security_monitor.h"
 #include "server/base/clock.h"
 #include "server/join/data_directory.h"
 #include "server/join/encryption.h"
 #include "server/join/inquiries.h"
 #include "server/join/node_questions.h"
+#include "server/join/waiting_server.h"
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
-#include "server/peer/acceptor.h"
 #include "server/rpc/admin_service.h"
-#include "server/rpc/credentials.h"
 #include "server/rpc/grpc_status.h"
+#include "server/supervisor.h"
 
 namespace kv739::server {
 namespace {
@@ -54,15 +50,7 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
         socket_(std::move(socket)),
         read_(std::move(read)) {}
 
-  ~GrpcStartPort() override {
-    if (acceptor_ != nullptr) {
-      poller_.Stop();
-      acceptor_->Stop();
-    }
-    if (grpc_ != nullptr) grpc_->Shutdown(gpr_now(GPR_CLOCK_MONOTONIC));
-  }
-
-  absl::Status Open() {
+  absl::Status Listen() {
     const absl::StatusOr<Configuration> found = read_();
     if (!found.ok()) return found.status();
     const Settings& settings = found->settings;
@@ -76,36 +64,17 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
     const auto bind =
         ChooseBindAddress(settings.bind, server_, KnownServers(*found, data_));
     if (!bind.ok()) return bind.status();
-    auto listening = ListenOn(absl::StrCat(bind->substr(0, bind->rfind(':')),
-                                           ":", kv::StartPortOf(server_).port));
-    if (!listening.ok()) return listening.status();
-    grpc::ServerBuilder builder;
-    builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kMaxThreads));
-    builder.SetMaxReceiveMessageSize(kv::kMaxSupervisorLine);
-    builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
-    door_ = std::make_unique<GrpcDoor>(access_, &builder);
-    builder.RegisterService(this);
-    grpc_ = builder.BuildAndStart();
-    if (grpc_ == nullptr) return absl::InternalError("cannot start gRPC");
-    Acceptor::Options options;
-    options.access = access_;
-    options.on_peer = [](Stream, const PeerIdentity&) {};
-    options.on_bad_peer = [](int, const absl::Status&) {};
-    options.on_client = [](Stream) {};
-    options.on_other = [this](Socket socket, int listener, bool tls) {
-      if (tls) access_->tls()->Refresh().IgnoreError();
-      door_->Take(std::move(socket), listener, tls);
-    };
-    acceptor_ = std::make_unique<Acceptor>(
-        &poller_, std::move(listening->sockets), std::move(options));
-    acceptor_->Start();
-    poller_.Start();
+    auto listener =
+        StartWaitingServer(absl::StrCat(bind->substr(0, bind->rfind(':')), ":",
+                                        kv::StartPortOf(server_).port),
+                           {}, 0, access_, this);
+    if (!listener.ok()) return listener.status();
+    listener_ = *std::move(listener);
+    monitor_.emplace(access_, std::make_shared<ReloadTrigger>());
     return absl::OkStatus();
   }
 
  private:
-  static constexpr int kMaxThreads = 16;
-
   grpc::Status StartServer(grpc::ServerContext* context,
                            const v1::StartServerRequest* request,
                            v1::StartServerResponse* response) override {
@@ -181,23 +150,21 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
   const std::string socket_;
   const ReadConfiguration read_;
   std::string tls_mode_;
-  std::shared_ptr<const Access> access_;  // knows no tokens
-  Poller poller_;
-  std::unique_ptr<GrpcDoor> door_;
-  std::unique_ptr<grpc::Server> grpc_;
-  std::unique_ptr<Acceptor> acceptor_;
+  std::shared_ptr<const Access> access_;    // knows no tokens
+  std::optional<SecurityMonitor> monitor_;  // reloads the TLS files
+  std::unique_ptr<Presence> listener_;
 };
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<StartPort>> OpenStartPort(
+absl::StatusOr<std::unique_ptr<StartPort>> StartPort::Open(
     const SupervisedServer& server, const std::string& socket,
     ReadConfiguration read) {
   auto address = kv::Address::Parse(server.address);
   if (!address.ok()) return address.status();
   auto port = std::make_unique<GrpcStartPort>(*std::move(address), server.data,
                                               socket, std::move(read));
-  if (absl::Status status = port->Open(); !status.ok()) return status;
+  if (absl::Status status = port->Listen(); !status.ok()) return status;
   return port;
 }
 

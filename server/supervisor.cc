@@ -153,7 +153,7 @@ class Supervisor {
   // A port stays open after the start, whose response is still to be sent. It
   // is opened again at the next stop, because the settings may have changed.
   void OpenStartPorts() {
-    if (!config_.open_start_port || socket_ == nullptr) return;
+    if (!config_.read || socket_ == nullptr) return;
     for (Child& child : children_) {
       const bool outlives = Waiting() || Running() > (child.pid != 0 ? 1 : 0);
       if (!outlives || signals_.stopping() ||
@@ -161,7 +161,7 @@ class Supervisor {
         continue;
       }
       child.port = nullptr;
-      auto port = config_.open_start_port(child.server);
+      auto port = StartPort::Open(child.server, config_.socket, config_.read);
       if (port.ok()) {
         child.port = *std::move(port);
         continue;

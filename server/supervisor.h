@@ -1,8 +1,7 @@
 // Runs the servers of a host, each as a process of its own, and stops them.
 // Restarts none by itself: a server that ended is the operator's to look at,
-// and to start again over the supervisor's socket
-// (kv/cluster/supervisor_protocol.h) or its start port (start_port.h), as
-// servers that the file does not name are.
+// and to start again over the supervisor's socket or a start port, as servers
+// that the file does not name are (kv/cluster/supervisor_protocol.h).
 //
 // One thread, which the caller gives; it must be the only one of the process
 // beside the log's when it begins, and it blocks SIGINT, SIGTERM, SIGHUP
@@ -21,6 +20,7 @@
 
 #include "absl/status/statusor.h"
 #include "kv/cluster/cluster_file.h"
+#include "server/config/configuration.h"
 
 namespace kv739::server {
 
@@ -36,9 +36,16 @@ struct SupervisedServer {
   bool left = false;                 // the cluster, so it is not started
 };
 
-// Takes start requests from other hosts until it is destroyed.
+// The start port of a server that does not run (kv::StartPortOf). It serves one
+// call, Admin.StartServer, to the callers that the server itself would admit,
+// and passes it to the supervisor's socket. It has threads of its own.
 class StartPort {
  public:
+  // Reads the cluster file and the settings as they are now. Any thread.
+  using ReadConfiguration = std::function<absl::StatusOr<Configuration>()>;
+  static absl::StatusOr<std::unique_ptr<StartPort>> Open(
+      const SupervisedServer& server, const std::string& socket,
+      ReadConfiguration read);
   virtual ~StartPort() = default;
 };
 
@@ -53,10 +60,8 @@ struct SupervisorConfig {
   bool kill_with_supervisor = false;
   // It outlives its last server if one was stopped through the API.
   bool stays = false;
-  // For a server that does not run; empty: there are no start ports.
-  std::function<absl::StatusOr<std::unique_ptr<StartPort>>(
-      const SupervisedServer&)>
-      open_start_port = {};
+  // For the start ports; empty: there are none.
+  StartPort::ReadConfiguration read = {};
 };
 
 // Runs them until all have ended and none waits for a start. Exit code: 0 when

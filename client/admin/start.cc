@@ -211,8 +211,7 @@ std::vector<std::string> Start::Relays(bool start_ports) {
   }
   if (!start_ports) return relays;
   for (const kv::NodeInfo& node : file_map_.nodes) add(node.address);
-  // A start port has no other service. Asking for one finds the open ports all
-  // at once, and whether they use TLS.
+  // This finds the open ports all at once, and whether they use TLS.
   const v1::GetStatusRequest request;
   std::vector<v1::GetStatusResponse> responses(relays.size());
   std::vector<admin::Rpc> calls(relays.size());
@@ -222,7 +221,8 @@ std::vector<std::string> Start::Relays(bool start_ports) {
   servers_->cluster().CallAll(&calls, servers_->Within(2 * admin::kPerServer));
   relays.clear();
   for (const admin::Rpc& call : calls) {
-    if (absl::IsUnimplemented(call.status)) relays.push_back(call.address);
+    if (call.subcode == kv::Subcode::kNotStarted)
+      relays.push_back(call.address);
   }
   return relays;
 }

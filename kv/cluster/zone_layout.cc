@@ -75,7 +75,14 @@ size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
                         absl::Span<const raft::NodeId> voters,
                         raft::NodeId candidate) {
   const absl::string_view zone = ZoneOf(nodes, candidate);
-  if (zone.empty()) return voters.size();
+  const auto* own = std::ranges::find(nodes, candidate, &NodeInfo::id);
+  if (zone.empty()) {
+    return voters.size() + absl::c_count_if(nodes, [&](const NodeInfo& node) {
+             return own != nodes.end() &&
+                    absl::c_linear_search(voters, node.id) &&
+                    node.address.host == own->address.host;
+           });
+  }
   return absl::c_count_if(
       voters, [&](raft::NodeId voter) { return ZoneOf(nodes, voter) == zone; });
 }
@@ -98,16 +105,6 @@ std::optional<size_t> GroupsAtZoneRisk(const ClusterMap& map) {
   return at_risk;
 }
 
-size_t VotersOnSameHost(absl::Span<const NodeInfo> nodes,
-                        absl::Span<const raft::NodeId> voters,
-                        raft::NodeId candidate) {
-  const auto* own = std::ranges::find(nodes, candidate, &NodeInfo::id);
-  return absl::c_count_if(nodes, [&](const NodeInfo& node) {
-    return own != nodes.end() && absl::c_linear_search(voters, node.id) &&
-           node.address.host == own->address.host;
-  });
-}
-
 size_t HostsWithoutZones(const ClusterMap& map) {
   absl::flat_hash_set<absl::string_view> hosts;
   for (const NodeInfo& node : map.nodes) {
@@ -126,10 +123,10 @@ std::optional<size_t> GroupsAtHostRisk(const ClusterMap& map,
     if (node.address.host == host) there.insert(node.id);
   }
   return absl::c_count_if(map.groups, [&](const GroupInfo& group) {
-    const auto on_host = absl::c_count_if(
+    const size_t on_host = absl::c_count_if(
         group.members, [&](raft::NodeId id) { return there.contains(id); });
-    return group.state != GroupState::kForming &&
-           IsHostRisk(on_host, group.members.size());
+    return group.state != GroupState::kForming && on_host > 1 &&
+           on_host > MostVotersPerZone(group.members.size());
   });
 }
 

@@ -29,7 +29,7 @@ absl::string_view ZoneOf(absl::Span<const NodeInfo> nodes, raft::NodeId id);
 
 // How many of `voters` are in the zone of `candidate`. Where a group gets
 // another voter, the candidate with the fewest is best. One without a zone
-// could be anywhere, so all voters count for it.
+// could be anywhere, so all voters count for it, and those of its host twice.
 size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
                         absl::Span<const raft::NodeId> voters,
                         raft::NodeId candidate);
@@ -37,21 +37,11 @@ size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
 // The groups that have excess voters in a zone; none if no server has a zone.
 std::optional<size_t> GroupsAtZoneRisk(const ClusterMap& map);
 
-// How many of `voters` have the host name of `candidate`. It decides between
-// candidates that are equal by their zones.
-size_t VotersOnSameHost(absl::Span<const NodeInfo> nodes,
-                        absl::Span<const raft::NodeId> voters,
-                        raft::NodeId candidate);
-
 // The hosts that are the failure domains: 0 if any server has a zone.
 size_t HostsWithoutZones(const ClusterMap& map);
 
-// Whether a group would stop with a host that has `on_host` of its voters. A
-// host with one voter is not counted: it is no worse than its server.
-inline bool IsHostRisk(size_t on_host, size_t voters) {
-  return on_host > 1 && on_host > MostVotersPerZone(voters);
-}
-// Such groups of `host`; none if there are zones, or no other host.
+// The groups that have several voters on `host`, and no majority without them.
+// None if there are zones, or no other host.
 std::optional<size_t> GroupsAtHostRisk(const ClusterMap& map,
                                        absl::string_view host);
 

@@ -1,6 +1,7 @@
 #include "server/join/waiting_server.h"
 
 #include <grpcpp/generic/async_generic_service.h>
+#include <grpcpp/resource_quota.h>
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 
@@ -115,7 +116,7 @@ class WaitingServer : public Presence {
     if (server_ != nullptr) server_->Shutdown(gpr_now(GPR_CLOCK_MONOTONIC));
   }
 
-  absl::Status Start(const std::string& listen) {
+  absl::Status Start(const std::string& listen, grpc::Service* extra) {
     absl::StatusOr<Listening> listening = ListenOn(listen);
     if (!listening.ok()) return listening.status();
     grpc::ServerBuilder builder;
@@ -124,6 +125,11 @@ class WaitingServer : public Presence {
     clients_ = std::make_unique<GrpcDoor>(access_, &builder);
     builder.RegisterService(&inquiries_);
     builder.RegisterCallbackGenericService(&refusals_);
+    if (extra != nullptr) {
+      builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(16))
+          .SetMaxReceiveMessageSize(4096)
+          .RegisterService(extra);
+    }
     server_ = builder.BuildAndStart();
     if (server_ == nullptr) {
       return absl::FailedPreconditionError("cannot start the gRPC server");
@@ -140,8 +146,9 @@ class WaitingServer : public Presence {
         &poller_, std::move(listening->sockets), std::move(options));
     acceptor_->Start();
     poller_.Start();
-    LogInfo(EventType::kServer, "waiting for the other servers, bound to ",
-            absl::StrJoin(listening->addresses, ", "));
+    LogInfo(EventType::kServer, "waiting for ",
+            extra == nullptr ? "the other servers" : "a start request",
+            ", bound to ", absl::StrJoin(listening->addresses, ", "));
     return absl::OkStatus();
   }
 
@@ -162,10 +169,10 @@ class WaitingServer : public Presence {
 
 absl::StatusOr<std::unique_ptr<Presence>> StartWaitingServer(
     const std::string& listen, const kv::ClusterMap& file, uint64_t incarnation,
-    std::shared_ptr<const Access> access) {
+    std::shared_ptr<const Access> access, grpc::Service* extra) {
   auto server =
       std::make_unique<WaitingServer>(file, incarnation, std::move(access));
-  if (absl::Status status = server->Start(listen); !status.ok()) return status;
+  if (absl::Status s = server->Start(listen, extra); !s.ok()) return s;
   return server;
 }
 

@@ -7,6 +7,8 @@
 #ifndef KV739_SERVER_WAITING_SERVER_H_
 #define KV739_SERVER_WAITING_SERVER_H_
 
+#include <grpcpp/impl/service_type.h>
+
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -19,9 +21,10 @@
 namespace kv739::server {
 
 // If `file` has no servers, inquiries get NOT_FOUND. Errors as of ListenOn().
+// `extra` is a further, synchronous service that outlives the result, or null.
 absl::StatusOr<std::unique_ptr<Presence>> StartWaitingServer(
     const std::string& listen, const kv::ClusterMap& file, uint64_t incarnation,
-    std::shared_ptr<const Access> access);
+    std::shared_ptr<const Access> access, grpc::Service* extra = nullptr);
 
 }  // namespace kv739::server
 

@@ -394,7 +394,6 @@ NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
   const auto rank = [&](const SpareNode& spare) {
     return std::tuple(!Has(taken, spare.id),
                       kv::VotersInSameZone(view.nodes, staying, spare.id),
-                      kv::VotersOnSameHost(view.nodes, staying, spare.id),
                       spare.places, Preference(first, spare.id));
   };
   return absl::c_min_element(open,

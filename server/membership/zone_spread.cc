@@ -9,6 +9,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/base/plural.h"
 #include "kv/cluster/zone_layout.h"
 
 namespace kv739::server {
@@ -212,6 +213,17 @@ std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
 
 bool SpreadsOverHosts(const kv::ClusterMap& map) {
   return map.spread_over_hosts && kv::HostsWithoutZones(map) >= 3;
+}
+
+std::string HostRiskNotice(const kv::ClusterMap& map, const std::string& host) {
+  const size_t groups = kv::GroupsAtHostRisk(map, host).value_or(0);
+  if (groups == 0) return "";
+  return absl::StrCat(
+      kv::Counted(groups, "group"), " would not survive the loss of host ",
+      host,
+      kv::HostsWithoutZones(map) < 3 ? "; surviving that takes three hosts"
+      : map.spread_over_hosts ? "; if this stays, add servers on other hosts"
+                              : "; run `kv739 rebalance hosts`");
 }
 
 std::optional<kv::ExchangeNodes> PlanExchange(

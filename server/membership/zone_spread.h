@@ -23,6 +23,9 @@ std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
 // layout survives the loss of either.
 bool SpreadsOverHosts(const kv::ClusterMap& map);
 
+// For the status; empty if every group survives the loss of `host`.
+std::string HostRiskNotice(const kv::ClusterMap& map, const std::string& host);
+
 // The next exchange that `fits` accepts. Only reachable servers take part whose
 // groups are all serving, unchanged and completely reachable.
 //

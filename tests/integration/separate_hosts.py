@@ -260,7 +260,8 @@ class Rules(HostsCase):
         site.kv739("put", "color", "blue")
         for port in (50061, 50062):
             site.kv739("member", "add", f"db1:{port}")
-        self.assertIn("loss of host db1 (3 of 5 voters", site.kv739("status").stdout)
+        self.assertIn("1 group would not survive the loss of host db1",
+                      site.kv739("status").stdout)
         self.assertIn('kv739_groups_at_host_risk{host="db1"} 1', self.scrape(db1))
         for leaving in ("db1:50062", "db1:50051"):
             site.kv739("member", "remove", leaving)

@@ -8,7 +8,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/cluster/zone_layout.h"
 #include "kv/text/text.h"
 
 namespace kv739::admin {
@@ -69,38 +68,6 @@ std::vector<std::string> ZonesThatAreDown(const ClusterView& view) {
   return sentences;
 }
 
-// Without zones, the servers of one host fail together.
-void AddHostRisks(const v1::GetMapResponse& map, ClusterView* view) {
-  ZoneByNode host_of;
-  std::set<std::string> hosts;
-  for (const v1::Node& node : map.nodes()) {
-    host_of[node.id()] = node.address().substr(0, node.address().rfind(':'));
-    if (node.state() != v1::LEFT) hosts.insert(host_of[node.id()]);
-  }
-  std::vector<std::string> risks;
-  for (const v1::Group& group : map.groups()) {
-    std::map<std::string, size_t> voters;
-    for (const uint64_t node : group.members()) ++voters[host_of[node]];
-    for (const auto& [host, count] : voters) {
-      if (hosts.size() < 2 || group.state() == v1::FORMING ||
-          !kv::IsHostRisk(count, group.members_size())) {
-        continue;
-      }
-      risks.push_back(absl::StrCat(
-          "group ", group.id(), " does not survive the loss of host ", host,
-          " (", count, " of ", group.members_size(), " voters there)"));
-    }
-  }
-  if (risks.empty()) return;
-  view->notices.push_back(absl::StrCat(
-      JoinSome(risks, kNamedZoneRisks), "; ",
-      hosts.size() < 3 ? "surviving the loss of a host takes three hosts"
-      : map.spread_over_hosts()
-          ? "voters are being spread over hosts; if this stays, add servers on "
-            "other hosts"
-          : "`kv739 rebalance hosts` spreads the voters over hosts"));
-}
-
 }  // namespace
 
 void AddZones(const v1::GetMapResponse& map, ClusterView* view) {
@@ -120,7 +87,7 @@ void AddZones(const v1::GetMapResponse& map, ClusterView* view) {
   ZonesView& zones = view->zones;
   zones.names.assign(names.begin(), names.end());
   zones.leader_zone = map.leader_zone();
-  if (names.empty()) return AddHostRisks(map, view);
+  if (names.empty()) return;
 
   std::vector<std::string> risks;
   bool all_led = true;

@@ -9,8 +9,7 @@
 
 namespace kv739::admin {
 
-// Fills in `zones` and each server's zone. Without zones, adds a notice for
-// hosts that a group cannot lose. The groups must be complete.
+// Fills in `zones` and each server's zone. The groups must be complete.
 void AddZones(const v1::GetMapResponse& map, ClusterView* view);
 
 nlohmann::ordered_json ZonesJson(const ZonesView& zones);

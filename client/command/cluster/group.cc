@@ -278,11 +278,6 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
 }
 
 int SpreadOverHosts(Context& context, const Survey& cluster) {
-  if (cluster.view.feature_level < kv::kHostLevel) {
-    return context.Fail(
-        kNo, absl::StrCat("spreading over hosts requires feature level ",
-                          kv::kHostLevel, ": upgrade all servers"));
-  }
   if (const int code = MakeChange<v1::SpreadOverHostsResponse>(
           context, cluster, "cannot spread the voters over hosts",
           v1::SpreadOverHostsRequest())) {

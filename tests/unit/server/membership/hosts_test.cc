@@ -67,6 +67,9 @@ TEST(Hosts, AnUpgradedClusterIsSpreadOnlyOnRequest) {
       kv::ApplyDirectoryChange(&map, kv::SpreadOverHosts{}).status()));
   Apply(kv::RaiseLevel{kv::kHostLevel}, &map);
   EXPECT_EQ(RisksAfterExchanges(&map), "ace");
+  EXPECT_THAT(HostRiskNotice(map, "a"),
+              ::testing::HasSubstr("rebalance hosts"));
+  EXPECT_EQ(HostRiskNotice(map, "b"), "");
   Apply(kv::SpreadOverHosts{}, &map);
   EXPECT_EQ(RisksAfterExchanges(&map), "");
 }
@@ -92,7 +95,7 @@ TEST(Hosts, AReplacementComesFromAnotherHost) {
   ASSERT_TRUE(changes.ok()) << changes.status();
   const raft::NodeId on_d = map.nodes[7].id;
   Apply(changes->front(), &map);
-  EXPECT_THAT(map.groups[0].target, testing::Contains(on_d));
+  EXPECT_THAT(map.groups[0].target, ::testing::Contains(on_d));
 }
 
 TEST(Hosts, TheirBytesDoNotChange) {
