@@ -214,7 +214,7 @@ absl::StatusOr<SupervisorConfig> HostSupervisor(
         });
     if (listed != config.servers.end()) {
       listed->left |= owned.left && listed->data == owned.data;
-    } else if (!owned.left && owned.map != nullptr) {
+    } else if (!owned.left) {
       config.servers.push_back(config.make(owned.address));
     }
   }

@@ -24,15 +24,19 @@
 namespace kv739::server {
 namespace {
 
+using SharedMap = std::shared_ptr<const kv::ClusterMap>;
+
+SharedMap SavedMap(const Settings& settings, const std::string& data) {
+  return ReadMapFile(DataDirectory::MapPath(data),
+                     ReadKeyring(settings, data).value_or(kv::Keyring()))
+      .value_or(nullptr);
+}
+
 // The saved cluster map's servers, and then those of the cluster file.
 std::vector<kv::Address> KnownServers(const Configuration& found,
                                       const std::string& data) {
   std::vector<kv::Address> servers;
-  const auto map =
-      ReadMapFile(DataDirectory::MapPath(data),
-                  ReadKeyring(found.settings, data).value_or(kv::Keyring()))
-          .value_or(nullptr);
-  if (map != nullptr) {
+  if (const SharedMap map = SavedMap(found.settings, data)) {
     for (const kv::NodeInfo& node : map->nodes) servers.push_back(node.address);
   }
   for (const kv::ServerLine& line : found.cluster->servers) {
@@ -96,10 +100,11 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
     const absl::StatusOr<Configuration> found = read_();
     if (!found.ok() || found->settings.tls_mode != tls_mode_) {
       return absl::PermissionDeniedError(
-          "the settings of its host have changed; restart kv739d there");
+          "the cluster file or the settings of its host are invalid, or "
+          "tls.mode has changed; restart kv739d there, and read its log");
     }
     const auto& metadata = context.client_metadata();
-    std::shared_ptr<const kv::ClusterMap> map;
+    SharedMap map;
     if (access_->tls() != nullptr && metadata.contains("authorization")) {
       map = RunningMap(*found);
       if (map == nullptr) {
@@ -128,9 +133,9 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
   }
 
   // The saved map may have a token that was removed later, so tokens are
-  // checked against that of a running server. Null if none responds in time.
-  std::shared_ptr<const kv::ClusterMap> RunningMap(
-      const Configuration& found) const {
+  // checked against that of a running server, unless it is older. Null if none
+  // responds in time.
+  SharedMap RunningMap(const Configuration& found) const {
     const absl::Time end = MonotonicTime() + 4 * kInquireTimeout;
     const auto own = DataDirectory::ReadIdentity(data_);
     const auto inquire = OverTheNetwork(nullptr, Credentials(access_)).inquire;
@@ -139,7 +144,8 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
       const auto reply = inquire(other, server_, kInquireTimeout);
       if (reply.ok() && !reply->is_new &&
           (!own.ok() || own->cluster_id == reply->map->cluster_id)) {
-        return reply->map;
+        const SharedMap saved = SavedMap(found.settings, data_);
+        return saved && saved->epoch > reply->map->epoch ? saved : reply->map;
       }
     }
     return nullptr;

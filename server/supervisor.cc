@@ -23,6 +23,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/cluster/server_spelling.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/join/data_directory.h"
 #include "server/log/logging.h"
@@ -39,6 +40,7 @@ namespace {
 
 constexpr int kExitKilled = 130;  // as a shell tells of Ctrl-C
 constexpr int kExitCannotRun = 127;
+constexpr int kRetryPortMs = 500;
 
 sigset_t WatchedSignals() {
   sigset_t set;
@@ -123,9 +125,9 @@ class Supervisor {
       child.waits = config_.stays;
     }
     while (Running() > 0 || (Waiting() && !signals_.stopping())) {
-      OpenStartPorts();
+      const bool all_open = OpenStartPorts();
       ReportReadiness();
-      Wait(signal_fd);
+      Wait(signal_fd, all_open ? -1 : kRetryPortMs);
     }
     ::close(signal_fd);
     LogInfo(EventType::kServer, "All servers have exited");
@@ -139,8 +141,9 @@ class Supervisor {
     int wait_status = 0;
     bool ended_before_stop = false;
     bool ready = false;
-    bool waits = false;  // for a start, which keeps the supervisor running
-    bool told = false;   // it has said why it exits
+    bool waits = false;   // for a start, which keeps the supervisor running
+    bool waited = false;  // before its last start
+    bool told = false;    // it has said why it exits
     bool needs_port = false;
     std::unique_ptr<StartPort> port = nullptr;
   };
@@ -152,8 +155,10 @@ class Supervisor {
 
   // A port stays open after the start, whose response is still to be sent. It
   // is opened again at the next stop, because the settings may have changed.
-  void OpenStartPorts() {
-    if (!config_.read || socket_ == nullptr) return;
+  // Returns false if one has to be tried again.
+  bool OpenStartPorts() {
+    bool all_open = true;
+    if (!config_.read || socket_ == nullptr) return all_open;
     for (Child& child : children_) {
       const bool outlives = Waiting() || Running() > (child.pid != 0 ? 1 : 0);
       if (!outlives || signals_.stopping() ||
@@ -166,9 +171,14 @@ class Supervisor {
         child.port = *std::move(port);
         continue;
       }
+      child.needs_port = true;
+      all_open = false;
+      static LogLimit limit(60);
+      if (uint64_t left_out = 0; !limit.Admit(&left_out)) continue;
       LogWarn(EventType::kServer, "Cannot open the start port of ",
               child.server.address, ": ", port.status().message());
     }
+    return all_open;
   }
 
   size_t Running() const {
@@ -220,12 +230,14 @@ class Supervisor {
         children_.size() == 1 ? " server" : " servers"));
   }
 
-  void Wait(int signal_fd) {
+  void Wait(int signal_fd, int timeout_ms) {
     std::vector<pollfd> polled = {
         {signal_fd, POLLIN, 0},
         {notifications_ ? notifications_->fd() : -1, POLLIN, 0}};
     const int timeout = socket_ == nullptr ? -1 : socket_->Prepare(&polled);
-    if (::poll(polled.data(), polled.size(), timeout) < 0) return;
+    if (::poll(polled.data(), polled.size(),
+               timeout < 0 ? timeout_ms : timeout) < 0)
+      return;
     if (socket_ != nullptr) {
       socket_->Serve(polled.data() + 2, polled.size() - 2,
                      [this](absl::string_view line) { return Answer(line); });
@@ -274,7 +286,8 @@ class Supervisor {
       return absl::InternalError(what);
     }
     child->pid = pid;
-    child->waits = child->told = false;
+    child->waited = std::exchange(child->waits, false);
+    child->told = child->needs_port = false;
     LogInfo(EventType::kServer, "Started server ", child->server.address,
             " as process ", pid, ": ", absl::StrJoin(command, " "));
     return absl::OkStatus();
@@ -283,8 +296,15 @@ class Supervisor {
   // ---- what the socket asks ----
 
   std::string Answer(absl::string_view line) {
-    const auto request = kv::ParseRequest(line);
+    auto request = kv::ParseRequest(line);
     if (!request.ok()) return kv::FormatAnswer({}, request.status());
+    std::vector<kv::Address> known;
+    for (const Child& child : children_) {
+      known.push_back(
+          kv::Address::Parse(child.server.address).value_or(kv::Address()));
+    }
+    request->server =
+        kv::FindSpelling(request->server, known).value_or(request->server);
     using Verb = kv::SupervisorRequest::Verb;
     if (request->verb == Verb::kStart) {
       return kv::FormatAnswer(*request, StartAsked(*request));
@@ -406,6 +426,9 @@ class Supervisor {
       child->wait_status = status;
       child->ended_before_stop = !signals_.stopping();
       child->needs_port |= !child->told;
+      // The caller can ask again when the settings or the data are repaired.
+      child->waits |= child->waited && (status == kExitUsage << 8 ||
+                                        status == kExitDirectory << 8);
       const std::string what =
           absl::StrCat("Server ", child->server.address, " (process ", pid,
                        ") ", DescribeExit(status));

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <tuple>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -71,10 +72,9 @@ absl::StatusOr<int> TakeLock(const std::string& path) {
     // The last owner may have removed it between the two calls.
     if (!IsNamed(fd, path)) continue;
     const std::string owner = absl::StrCat(::getpid(), "\n");
-    if (::ftruncate(fd, 0) != 0 ||
-        ::pwrite(fd, owner.data(), owner.size(), 0) !=
-            static_cast<ssize_t>(owner.size())) {
-      return Wrong(path, strerror(errno));
+    // Only a message needs the owner, so a full disk does not stop the start.
+    if (::ftruncate(fd, 0) == 0) {
+      std::ignore = ::pwrite(fd, owner.data(), owner.size(), 0);
     }
     std::move(close).Cancel();
     return fd;

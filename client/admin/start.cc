@@ -57,7 +57,7 @@ std::string ByHand(const kv::Address& address, bool is_new) {
   return absl::StrCat(
       "no supervisor (kv739d -c) on ", address.host, " can start ", name,
       ", or its port ", kv::StartPortOf(address).port,
-      " cannot be reached. The packaged service has one if "
+      " is blocked by a firewall or needs TLS. The packaged service has one if "
       "/etc/kv739/kv739d.env has the line KV739_SUPERVISE=1. Without one, ",
       is_new ? absl::StrCat(
                    "start it on that host with an empty data directory and the "
@@ -231,6 +231,8 @@ int Start::LaunchThere(const std::vector<std::string>& relays,
                        std::string* message) {
   int code = KV739_OK;
   for (const std::string& relay : relays) {
+    const std::string& named =
+        relay == kv::StartPortOf(address_).ToString() ? name_ : relay;
     v1::StartServerRequest request;
     request.set_server(name_);
     request.set_is_new(is_new_);
@@ -249,13 +251,13 @@ int Start::LaunchThere(const std::vector<std::string>& relays,
       case absl::StatusCode::kUnimplemented:
         continue;
       case absl::StatusCode::kPermissionDenied:
-        code = Refusal(relay, status, message);
+        code = Refusal(named, status, message);
         continue;
       default:
         found_ = true;
         starter_.relay = relay;
         runs_ = status.code() == absl::StatusCode::kAlreadyExists;
-        return Refusal(relay, status, message);
+        return Refusal(named, status, message);
     }
   }
   return code;
@@ -412,7 +414,9 @@ int StartServer(Client* client, const std::string& server, bool is_new,
   address = servers.Find(server);
   const std::string name = address->ToString();
   const kv::NodeInfo* node = servers.map().FindNode(*address);
-  if (!is_new && node == nullptr && file_map.FindNode(*address) == nullptr) {
+  // While the cluster is down, only its supervisor may know an added member.
+  if (answered && !is_new && node == nullptr &&
+      file_map.FindNode(*address) == nullptr) {
     return UnknownServer(server, servers.map(), message);
   }
   if (is_new && !answered) {

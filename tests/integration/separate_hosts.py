@@ -224,6 +224,16 @@ class Rules(HostsCase):
         site.kv739("--cert", own["KV739_CERT"], "--key", own["KV739_KEY"], *start)
         self.refused("unknown token", "--token", "x" + admin, "server", "start", "db2:50051")
         site.kv739("--token", admin, "server", "start", "db2:50051")
+        # The only running server has missed the removal of a token, but db1 has not.
+        site.kv739("--token", admin, "server", "start", "db1:50051")
+        site.kv739("--token", admin, "server", "stop", "db3:50051")
+        site.environment |= own
+        site.kv739("token", "remove", "admin")
+        for verb, host in (("stop", "db1"), ("stop", "db2"), ("start", "db3")):
+            site.kv739("server", verb, f"{host}:50051")
+        for name in own:
+            del site.environment[name]
+        self.refused("unknown token", "--token", admin, "server", "start", "db1:50051")
 
     def test_the_service_without_the_recipe(self) -> None:
         site = self.site
@@ -242,6 +252,21 @@ class Rules(HostsCase):
         self.refused("allow_remote_admin", "server", "start", "db2:50051")
         self.assertRegex(site.kv739("status", may_fail=True).stdout, "db2:50051.*connection refused")
         db2.run("kv739 server start db2:50051")
+        # The supervisor outlasts a start that fails, and a start port that is in use.
+        site.kv739("server", "stop", "db3:50051")
+        db3.run("mv /var/lib/kv739/data/identity /var/lib/kv739")
+        db3.run("echo damaged >/var/lib/kv739/data/identity")
+        self.refused("status 3", "server", "start", "db3:50051")
+        db3.run("mv /var/lib/kv739/identity /var/lib/kv739/data")
+        site.kv739("server", "start", "db3:50051")
+        db3.stop_service()
+        squatter = site.spawn(db3.command("exec python3 -u -m http.server 60051")).says("Serving")
+        self.start_cluster([db3])
+        site.kv739("server", "stop", "db3:50051")
+        db3.service.says("Cannot open the start port")
+        squatter.kill_with_children()
+        db3.service.says("waiting for a start request")
+        site.kv739("server", "start", "db3:50051")
         # A new host waits even without the recipe.
         db4 = site.hosts["db4"]
         self.set_up(db4, [*self.SERVERS, "db4:50051"])
@@ -260,6 +285,7 @@ class Rules(HostsCase):
         site.kv739("put", "color", "blue")
         for port in (50061, 50062):
             site.kv739("member", "add", f"db1:{port}")
+        self.assertIn("the cluster file lacks members", site.kv739("status").stdout)
         self.assertIn("1 group would not survive the loss of host db1",
                       site.kv739("status").stdout)
         self.assertIn('kv739_groups_at_host_risk{host="db1"} 1', self.scrape(db1))

@@ -470,16 +470,17 @@ void AddEncryptionNotice(const ClusterAnswers& answers, ClusterView* view) {
       "status`");
 }
 
-// A server that has left is in the view only if the cluster file lists it.
-void AddFileNotice(ClusterView* view) {
-  std::vector<std::string> left;
-  for (const ServerView& server : view->servers) {
-    if (server.membership == "left") left.push_back(server.address);
-  }
-  if (left.empty()) return;
+// A server that has left is in the view only if the cluster file lists it. One
+// line of addresses, or a list from DNS, is not meant to name all servers.
+void AddFileNotice(const kv::ClusterFile& file, ClusterView* view) {
+  const bool lists_former =
+      std::ranges::count(view->servers, "left", &ServerView::membership) > 0;
+  const int lines = file.servers.empty() ? 0 : file.servers.back().line;
+  const bool lacks = lines > 1 && view->servers.size() > file.servers.size();
+  if (lines == 0 || !(lists_former || lacks)) return;
   view->notices.push_back(absl::StrCat(
-      "the cluster file is out of date: it lists ",
-      Count(left.size(), "former member"), ", such as ", left.front(),
+      "the cluster file ",
+      lists_former ? "lists former members" : "lacks members",
       "; replace it on all hosts with the output of `kv739 member file`"));
 }
 
@@ -604,7 +605,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     AddServerProblems(&view);
     AddWarnings(answers, &view);
     AddEncryptionNotice(answers, &view);
-    AddFileNotice(&view);
+    AddFileNotice(file, &view);
     const Index index(answers);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {

@@ -283,11 +283,10 @@ int SpreadOverHosts(Context& context, const Survey& cluster) {
           v1::SpreadOverHostsRequest())) {
     return code;
   }
-  context.Confirm(cluster.view.balancing == "on"
-                      ? "voters are now spread over hosts; see `kv739 status`"
-                      : "voters will be spread over hosts after `kv739 "
-                        "rebalance resume`",
-                  {{"spread_over_hosts", true}});
+  context.Confirm(
+      "from now on, balancing spreads the voters over hosts as far as it can; "
+      "see `kv739 status`",
+      {{"spread_over_hosts", true}});
   return kOk;
 }
 

@@ -161,6 +161,7 @@ int MemberFile(Context& context) {
   if (file.keep_spares > 0) {
     absl::StrAppend(&text, "keep_spares=", file.keep_spares, "\n");
   }
+  std::set<std::pair<std::string, uint32_t>> used;
   for (const v1::Node& node : map.nodes()) {
     if (node.state() == v1::LEFT) continue;
     uint32_t resp_port = 0;
@@ -168,11 +169,15 @@ int MemberFile(Context& context) {
       if (line.address.ToString() == node.address()) resp_port = line.resp_port;
     }
     text += node.address();
-    for (const auto& [name, port] :
-         {std::pair{" metrics=", node.metrics_port()},
-          {" http=", node.http_port()},
-          {" resp=", resp_port}}) {
-      if (port != 0) absl::StrAppend(&text, name, port);
+    const std::string host =
+        node.address().substr(0, node.address().rfind(':'));
+    for (auto [name, port] : {std::pair{" metrics=", node.metrics_port()},
+                              {" http=", node.http_port()},
+                              {" resp=", resp_port}}) {
+      if (port == 0) continue;
+      // An edited file may have given a server the port that the map has here.
+      while (!used.emplace(host, port).second) ++port;
+      absl::StrAppend(&text, name, port);
     }
     absl::StrAppend(&text, node.zone().empty() ? "" : " zone=", node.zone(),
                     "\n");

@@ -366,8 +366,9 @@ TEST_F(MemberTest, MistypedVerbsAreMadeOut) {
   const Ran ran = Kv739({"member", "remvoe", At(0)});
   EXPECT_EQ(ran.exit, kUsage);
   EXPECT_THAT(ran.err, HasSubstr("did you mean remove?"));
-  EXPECT_THAT(Kv739({"member"}).err,
-              HasSubstr("member needs a subcommand: add, list, remove, set"));
+  EXPECT_THAT(
+      Kv739({"member"}).err,
+      HasSubstr("member needs a subcommand: add, file, list, remove, set"));
 }
 
 }  // namespace

@@ -290,6 +290,7 @@ TEST(ClusterPlannerTest, HostsAreSpreadAtOnceOnlyAfterTheFirstStart) {
   EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(2)), nullptr);
   EXPECT_FALSE(world.Wait(2 * kCalm));
   world.map = first;
+  ++world.map.epoch;  // past that of the exchange
   world.Join(100, 1);
   EXPECT_FALSE(world.Wait(kCalm - 1));
   EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(kCalm * 3)), nullptr);

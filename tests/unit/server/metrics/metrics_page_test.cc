@@ -72,6 +72,7 @@ std::string FullScrape() {
                      .security = {.expires_unix = 1},
                      .token_expires_unix = 1,
                      .groups_at_zone_risk = 0,
+                     .groups_at_host_risk = 0,
                      .strangers = {{"host", ""}}};
   };
   parts.namespaces = [] {

@@ -176,6 +176,8 @@ struct FakeNode {
                          .security = {.expires_unix = 9},
                          .token_expires_unix = 10,
                          .groups_at_zone_risk = 2,
+                         .host = "h1",
+                         .groups_at_host_risk = 3,
                          .strangers = {{"10.0.0.9", ""}}};
   std::function<void(absl::AnyInvocable<void(HostStats)>)> ask =
       [this](absl::AnyInvocable<void(HostStats)> done) { done(stats); };
@@ -269,6 +271,7 @@ TEST(Metrics, TellEverythingUnderItsName) {
   expect(R"(kv739_elections_won_total{group="0"})", 2);
   expect("kv739_map_epoch", 42);
   expect("kv739_groups_at_zone_risk", 2);
+  expect(R"(kv739_groups_at_host_risk{host="h1"})", 3);
   expect("kv739_inbox_events", 8);
   expect(R"(kv739_requests_total{op="put",code="ok"})", 4);
   expect(R"(kv739_requests_total{op="put",code="unknown"})", 1);
