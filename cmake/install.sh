@@ -101,7 +101,7 @@ install_packages() {
     conda_tool kubernetes-helm helm
   fi
   if [[ " $* " == *' kubernetes '* ]]; then
-    # The oldest version that the chart accepts.
+    # The oldest version that pauses between the pods of an update.
     conda_tool kubernetes-client=1.34 kubectl
     conda_tool kubernetes-server=1.34 kube-scheduler kube-apiserver kube-controller-manager
   fi

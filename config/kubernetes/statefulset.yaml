@@ -11,7 +11,7 @@ spec:
   # No server is ready without the others, so OrderedReady would wait for ever.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # Longer than DNS caches keep a pod's old address (30 s).
+  # Longer than DNS caches keep a pod's old address (30 s). Updates ignore it before 1.34.
   minReadySeconds: 35
   selector:
     matchLabels:
@@ -53,7 +53,20 @@ spec:
       containers:
         - name: kv739d
           image: kv739
-          command: [kv739d]
+          command:
+            - bash
+            - -ec
+            - |
+              # An image of an earlier release starts without the later settings.
+              file=/etc/kv739/settings/kv739d.yaml
+              for name in sentinel; do
+                kv739d --print-settings | grep "^ *$name:" >/dev/null && continue
+                sed "/^ *$name:/d" $file >/tmp/without-$name.yaml
+                file=/tmp/without-$name.yaml
+                set -- "${@/#--settings=*/--settings=$file}"
+              done
+              exec kv739d "$@"
+            - kv739d
           args:
             - --discover=$(PEERS)
             # This many pods, counted from 0, create the cluster. Further ones join it.

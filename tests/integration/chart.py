@@ -2,6 +2,7 @@
 """Checks what the Helm chart renders. chart_cluster.py runs it."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -14,14 +15,36 @@ import yaml
 
 from fixture import ROOT, SKIPPED
 
+CHART = ROOT / "config/helm/kv739"
+RELEASES = {"0.4.0": "f03ea896", "0.5.0": "f9e4e700"}
+
 
 def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True)
 
 
-def helm(values: str, release: str = "shop") -> subprocess.CompletedProcess[str]:
-    return run("helm", "template", release, ROOT / "config/helm/kv739", "--namespace=prod",
-               "--set=image=kv739:1", f"--set={values}")
+def helm(values: str, *options: str, release: str = "shop",
+         chart: Path = CHART) -> subprocess.CompletedProcess[str]:
+    return run("helm", "template", release, chart, "--namespace=prod", "--set=image=kv739:1",
+               f"--set={values}", *options)
+
+
+def downward_files(metadata: dict[str, Any], volume: dict[str, Any]) -> dict[str, str]:
+    """The files that a pod's volume takes from its annotations."""
+    return {item["path"]: metadata["annotations"][item["fieldRef"]["fieldPath"].split("'")[1]]
+            for item in volume.get("downwardAPI", {}).get("items", [])}
+
+
+def pod_settings(objects: dict[str, Any]) -> str:
+    pod = objects["StatefulSet"]["spec"]["template"]
+    (volume,) = (volume for volume in pod["spec"]["volumes"] if volume["name"] == "settings")
+    return downward_files(pod["metadata"], volume)["kv739d.yaml"]
+
+
+def names(settings: str) -> set[str]:
+    """In the form section.name."""
+    return {f"{key}.{name}".rstrip(".") for key, value in yaml.safe_load(settings).items()
+            for name in (value if isinstance(value, dict) else [""])}
 
 
 class Chart(unittest.TestCase):
@@ -88,10 +111,50 @@ class Chart(unittest.TestCase):
         self.output(helm("", release="x" * 46))
         self.assertIn("shorter release name", helm("", release="x" * 47).stderr)
 
-    def test_long_tests_use_the_oldest_accepted_kubernetes(self) -> None:
-        chart = yaml.safe_load((ROOT / "config/helm/kv739/Chart.yaml").read_text())
-        oldest = chart["kubeVersion"].removeprefix(">=").removesuffix(".0-0")
-        self.assertIn(f"kubernetes-server={oldest} ", (ROOT / "cmake/install.sh").read_text())
+    def test_old_kubernetes_is_accepted_with_a_note(self) -> None:
+        # `helm template` prints no notes, so this copy renders them as an object.
+        copy = Path(shutil.copytree(CHART, self.home / "chart"))
+        notes = (CHART / "templates/NOTES.txt").read_text()
+        (copy / "templates/notes.yaml").write_text(
+            '{{ define "notes" }}' + notes + '{{ end }}notes: {{ include "notes" . | quote }}')
+        for version, pauses in {"1.27.0": False, "1.33.5-eks-113cf36": False,
+                                "1.34.0-gke.1": True, "1.35.0": True}.items():
+            text = self.output(helm("", f"--kube-version={version}", chart=copy))
+            self.assertEqual("does not pause" not in text, pauses, version)
+
+    def released_settings(self, release: str) -> str:
+        result = run("git", "-C", ROOT, "show", f"{RELEASES[release]}:config/kv739d.yaml")
+        if result.returncode:
+            self.skipTest("this checkout lacks the history")
+        return result.stdout
+
+    def test_old_pods_get_only_settings_that_they_know(self) -> None:
+        settings = self.render("")["ConfigMap"]["data"]["kv739d.yaml"]
+        self.assertEqual(names(settings) - names(self.released_settings("0.4.0")), set())
+
+    def test_each_image_gets_the_default_settings_that_it_knows(self) -> None:
+        objects = self.render("")
+        settings = pod_settings(objects)
+        self.assertIn("redis.sentinel", names(settings))
+        (self.home / "kv739d.yaml").write_text(settings)
+        (self.home / "kv739d").write_text(f"""#!/bin/sh
+            test "$1" = --print-settings && exec cat {self.home}/known
+            for word; do case $word in --settings=*) cat "${{word#*=}}";; esac; done""")
+        (self.home / "kv739d").chmod(0o755)
+        (server,) = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+        command = [re.sub("/tmp|/etc/kv739/settings", str(self.home), word)
+                   for word in server["command"] + server["args"]]
+        for release in RELEASES:
+            known = self.released_settings(release)
+            (self.home / "known").write_text(known)
+            given = self.output(run("env", f"PATH={self.home}:{os.environ['PATH']}", *command))
+            self.assertEqual(names(given), names(settings) & names(known), release)
+
+    def test_helm_does_not_wait_for_a_restore(self) -> None:
+        text = self.output(helm("restore.claim=c"))
+        self.assertIn("kind: Job", text)
+        self.assertNotIn("helm.sh/hook", text)
+        self.assertNotIn("kind: Job", self.output(helm("restore.claim=c", "--is-upgrade")))
 
     def test_all_pods_have_the_chosen_user(self) -> None:
         for value, user in (("null", 10739), ("1000620000", 1000620000), ("auto", None)):
@@ -108,7 +171,7 @@ class Chart(unittest.TestCase):
 
     def test_values_reach_the_servers_as_given(self) -> None:
         objects = self.render("hostNames={kv.example.com},settings.server.stop_delay_ms=90000")
-        settings = yaml.safe_load(objects["ConfigMap"]["data"]["kv739d.yaml"])
+        settings = yaml.safe_load(pod_settings(objects))
         self.assertEqual(settings["http.name"][-1], "kv.example.com")
         pod = objects["StatefulSet"]["spec"]["template"]["spec"]
         self.assertEqual(pod["terminationGracePeriodSeconds"], 140)
@@ -121,10 +184,12 @@ class Chart(unittest.TestCase):
             ",encryption.key=,encryption.oldKey=a": {"old_key_file": "a"},
         }.items():
             items = self.render("encryption.secret=keys" + values)
-            settings = yaml.safe_load(items["ConfigMap"]["data"]["kv739d.yaml"])
-            self.assertEqual(
-                {name: path for name, path in settings.items() if name.startswith("encryption")},
-                {f"encryption.{name}": f"{directory}/{file}" for name, file in files.items()})
+            # Pods of 0.5.0 read the ConfigMap.
+            for text in (pod_settings(items), items["ConfigMap"]["data"]["kv739d.yaml"]):
+                self.assertEqual(
+                    {name: path for name, path in yaml.safe_load(text).items()
+                     if name.startswith("encryption")},
+                    {f"encryption.{name}": f"{directory}/{file}" for name, file in files.items()})
             pod = items["StatefulSet"]["spec"]["template"]["spec"]
             self.assertIn({"name": "encryption",
                            "secret": {"secretName": "keys", "defaultMode": 0o440}}, pod["volumes"])

@@ -67,10 +67,10 @@ class Site(Kubernetes):
             check(result.returncode == 0, result)
         return result.stdout
 
-    def try_helm(self, *arguments: str) -> str:
+    def try_helm(self, *arguments: str, release: str = "kv739") -> str:
         """Changes nothing. Returns the error, if the chart rejects the command."""
         result = self.network.cluster.call(
-            ["helm", "-n", "kv739", *arguments, "--dry-run=server", "kv739", "config/helm/kv739"])
+            ["helm", "-n", "kv739", *arguments, "--dry-run=server", release, "config/helm/kv739"])
         return result.stderr if result.returncode else ""
 
     def kv739(self, arguments: str) -> str:
@@ -189,7 +189,8 @@ def rollout(site: Site) -> None:
         site.run(*commands("Update"))
         check(all(pod.spec["image"].endswith(":v2") for pod in site.pods.values()), "new pods")
     starts = sorted(pod.started_at for pod in site.pods.values() if pod.is_server)
-    check(all(second - first > 35 for first, second in itertools.pairwise(starts)),
+    check("does not pause" in site.run("helm -n kv739 get notes kv739")
+          or all(second - first > 35 for first, second in itertools.pairwise(starts)),
           f"an update must outlast the DNS caches after each pod: {starts}")
 
 
@@ -274,18 +275,24 @@ def restore(network: Network) -> None:
         stopped = time.monotonic()
         site.until("a newer restore point", lambda: time.monotonic() - stopped - 1 > min(
             site.metric("kv739_backup_age_seconds"), default=PATIENCE_S))
-        uninstall, *install = commands("Restore a lost cluster")
-        site.run(uninstall, "kubectl -n kv739 delete pvc data-kv739-{0..4}", *install)
+        uninstall, *install, wait = commands("Restore a lost cluster")
+        # Helm returns although the restore cannot even start.
+        site.run(uninstall, "kubectl -n kv739 delete pvc data-kv739-{0..4}",
+                 "kubectl taint nodes --all closed:NoSchedule", *install)
+        site.until("a rejected upgrade", lambda: "would stop the restore" in site.try_helm(
+            "upgrade", "--reuse-values", release="kv739-b"))
+        site.run("kubectl taint nodes --all closed-", wait)
         site.name = "kv739-b"
         site.run("kubectl -n kv739 rollout status statefulset/kv739-b")
         key = site.acknowledged[-1]
         check(site.http("GET", f"/v1/kv/{key}") == (200, key), "a read through the new Service")
         site.until("the new backup", lambda: "restore point" in "".join(
             pod.container.log() for name, pod in dict(site.pods).items() if "-b-backup" in name))
-        jobs = "kubectl -n kv739 get jobs -o jsonpath={.items[*].metadata.uid}"
-        first = site.run(jobs)
-        check(site.run("helm -n kv739 upgrade kv739-b config/helm/kv739 --reuse-values",
-                       "helm -n kv739 rollback kv739-b", jobs) == first, "only one restore")
+        # A second restore would fail, because the cluster has keys.
+        site.run("helm -n kv739 upgrade kv739-b config/helm/kv739 --reuse-values",
+                 "helm -n kv739 rollback kv739-b", wait)
+        check("does not restore" in "".join(
+            log.read_text() for log in Path().glob("*-b-restore-*.log")), "only one restore")
 
 
 def extract(commit: str) -> str:
@@ -299,7 +306,13 @@ def released_chart(network: Network) -> None:
     # The chart of 0.4.0 cannot place its pods on these nodes otherwise.
     install = install.replace("config/", "old/config/") + " --set whenUnsatisfiable=ScheduleAnyway"
     with installed(network, extract("f03ea896"), install, *wait) as site:
+        settings = "kubectl -n kv739 get configmap kv739-settings -o jsonpath={.data}"
+        old = site.run(settings)
         rollout(site)
+        site.run("helm -n kv739 upgrade kv739 config/helm/kv739 --reuse-values "
+                 "--set settings.redis.transaction_bytes=64MiB")
+        check(site.run(settings) == old, "the settings of old pods never change")
+        site.run("helm -n kv739 rollback kv739 2", *wait)
 
 
 def released_manifests(network: Network) -> None:

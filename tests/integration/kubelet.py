@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from chart import downward_files
 from container_network import GATEWAY, Network
 from containers import NAMESPACE, invocation, mounted, probe
 from fixture import check, wait_for
@@ -188,6 +189,11 @@ class Kubernetes:
     def start(self, item: dict[str, Any]) -> Pod:
         # From 1.35 on, the API server copies this label from the node.
         item["metadata"]["labels"][ZONE] = NODES[item["spec"]["nodeName"]]
+        (container,) = item["spec"]["containers"]
+        for source in container.get("envFrom", []):
+            if found := self.api("GET", f"{CORE}/configmaps/{source['configMapRef']['name']}"):
+                container["env"] += [{"name": name, "value": value}
+                                     for name, value in found["data"].items()]
         volumes = item["spec"]["volumes"]
         directories = {
             volume["name"]: self.volumes[volume["persistentVolumeClaim"]["claimName"]]
@@ -196,11 +202,11 @@ class Kubernetes:
         for volume in volumes:
             directory = Path(directories[volume["name"]])
             directory.mkdir(exist_ok=True)
+            files = downward_files(item["metadata"], volume)
             if source := volume.get("configMap"):
                 files = self.api("GET", f"{CORE}/configmaps/{source['name']}")["data"]
-                for name, text in files.items():
-                    (directory / name).write_text(
-                        mounted(text, item["spec"]["containers"][0], directories))
+            for name, text in files.items():
+                (directory / name).write_text(mounted(text, container, directories))
             if source := volume.get("secret"):
                 files = self.api("GET", f"{CORE}/secrets/{source['secretName']}")["data"]
                 for name, text in files.items():

@@ -79,7 +79,7 @@ resources:
     storage: {{ .size }}
 {{- end }}
 
-{{/* A pod that runs .command on the backup at .url or in .claim, with .args and .secret. */}}
+{{/* A pod that runs .command on the backup at .url or in .claim, with .args, .secret and the ConfigMap .variables. */}}
 {{- define "kv739.backupPod" -}}
 {{- if and (contains "/etc/kv739/backup/" (join " " .args)) (not .secret) }}
 {{- fail "args name a file in /etc/kv739/backup: set the secret that holds it" }}
@@ -95,6 +95,10 @@ containers:
     args: {{ prepend .args (.url | default "/var/backups/kv739/main") | toJson }}
     env:
       {{- include "kv739.clientEnv" .root | nindent 6 }}
+    {{- with .variables }}
+    envFrom:
+      - configMapRef: {name: {{ . }}, optional: true}
+    {{- end }}
     resources:
       {{- toYaml .root.Values.backup.resources | nindent 6 }}
     {{- include "kv739.containerSecurity" . | nindent 4 }}

@@ -19,7 +19,20 @@ topologySpreadConstraints:
 containers:
   - name: kv739d
     image: {{ include "kv739.image" . }}
-    command: [kv739d]
+    command:
+      - bash
+      - -ec
+      - |
+        # An image of an earlier release starts without the later settings.
+        file=/etc/kv739/settings/kv739d.yaml
+        for name in {{ include "kv739.laterSettings" . }}; do
+          kv739d --print-settings | grep "^ *$name:" >/dev/null && continue
+          sed "/^ *$name:/d" $file >/tmp/without-$name.yaml
+          file=/tmp/without-$name.yaml
+          set -- "${@/#--settings=*/--settings=$file}"
+        done
+        exec kv739d "$@"
+      - kv739d
     args:
       - --discover=$(PEERS)
       # This many pods, counted from 0, create the cluster. Further ones join it.
@@ -78,8 +91,11 @@ containers:
       {{- end }}
 volumes:
   - name: settings
-    configMap:
-      name: {{ $name }}-settings
+    downwardAPI:
+      items:
+        {{- range list "cluster.conf" "kv739d.yaml" }}
+        - {path: {{ . }}, fieldRef: {fieldPath: "metadata.annotations['{{ . }}']"}}
+        {{- end }}
   {{- include "kv739.volumes" . | nindent 2 }}
   {{- with (.Values.encryption).secret }}
   - name: encryption
@@ -102,11 +118,16 @@ volumes:
 {{/*
 Kubernetes replaces outdated pods from the highest number down, and does not wait for those with
 lower numbers. So no ready pod above one that is down may differ from .checksum.
+An upgrade also deletes the Job of a restore, so that must have ended.
 */}}
 {{- define "kv739.checkRollout" }}
 {{- $ready := dict }}
 {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
 {{- $pod := .metadata }}
+{{- $job := print (include "kv739.name" $) "-restore" }}
+{{- if and (eq (dig "labels" "app.kubernetes.io/name" "" $pod) $job) (has .status.phase (list "Pending" "Running")) }}
+{{- fail (print "this upgrade would stop the restore: wait for the Job " $job ", or delete it") }}
+{{- end }}
 {{- range .status.conditions }}
 {{- if and (eq .type "Ready") (eq .status "True") (not $pod.deletionTimestamp) }}
 {{- $_ := set $ready $pod.name (dig "annotations" "checksum/pod" "" $pod) }}

@@ -14,14 +14,34 @@
 {{- end }}
 {{- /* An upgrade must not restore again. */ -}}
 {{- if and $from .Release.IsInstall -}}
+{{- $pod := merge (dict "root" . "command" (list "kv739" "restore")) .Values.restore -}}
+{{- /*
+The Job is no hook, because Helm would wait for it and time out. So a rollback to this revision
+creates it again, after a hook that tells it to do nothing. `helm template` has no rollback, and
+its output must not have that hook. For it, lookup returns nothing, not even an empty list.
+*/ -}}
+{{- if lookup "batch/v1" "Job" .Release.Namespace "" -}}
+{{- /* Helm never deletes the hook, so a later installation needs another name. */ -}}
+{{- $_ := set $pod "variables" (print $name "-rollback-" (randAlphaNum 8 | lower)) -}}
+{{- $_ = set $pod "command" (list "sh" "-c" `test "$SKIP" || exec kv739 restore "$@"; echo "$SKIP"` "sh") -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $pod.variables }}
+  labels:
+    app.kubernetes.io/name: {{ $name }}-restore
+  annotations:
+    helm.sh/hook: pre-rollback
+data:
+  SKIP: A rollback does not restore the backup again.
+---
+{{ end -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}-restore
   labels:
     app.kubernetes.io/name: {{ $name }}-restore
-  annotations:
-    helm.sh/hook: post-install  # `helm rollback` would create an ordinary Job again
 spec:
   # An attempt fails if the servers have not started yet. The next one continues the work.
   backoffLimit: 10
@@ -31,5 +51,5 @@ spec:
         app.kubernetes.io/name: {{ $name }}-restore
     spec:
       restartPolicy: Never
-      {{- include "kv739.backupPod" (merge (dict "root" . "command" (list "kv739" "restore")) .Values.restore) | nindent 6 }}
+      {{- include "kv739.backupPod" $pod | nindent 6 }}
 {{- end }}

@@ -1,29 +1,10 @@
 {{- $name := include "kv739.name" . -}}
-{{- $service := print $name "." .Release.Namespace -}}
-{{- $names := list $name $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain) -}}
-{{- $own := list "http.name" "tls.mode" "tls.ca" "tls.certificate" "tls.key" "tls.revoked" -}}
-{{- range $own }}
-{{- if or (hasKey $.Values.settings .) (hasKey (get $.Values.settings (split "." .)._0 | default dict) (split "." .)._1) }}
-{{- fail (print "the chart sets " . " itself: use the values hostNames and tlsSecret instead") }}
-{{- end }}
-{{- end }}
-{{- $encryption := .Values.encryption | default dict }}
-{{- if and $encryption.oldKey (not $encryption.secret) }}
-{{- fail "encryption.oldKey needs encryption.secret" }}
-{{- end }}
-{{- if and $encryption.secret (not $encryption.key) (not $encryption.oldKey) }}
-{{- fail "encryption.secret needs encryption.key or encryption.oldKey" }}
-{{- end }}
-{{- range list "key_file" "old_key_file" }}
-{{- if and $encryption.secret (dig "encryption" . nil $.Values.settings) }}
-{{- fail (print "the chart sets encryption." . " itself: use the values encryption.key and encryption.oldKey instead") }}
-{{- end }}
-{{- end }}
-{{- range list "http" "metrics" "redis" }}
-{{- if dig . "port" nil $.Values.settings }}
-{{- fail (print "remove settings." . ".port: the probes and Services use the default ports") }}
-{{- end }}
+{{- $files := include "kv739.files" . -}}
+{{- range splitList " " (include "kv739.laterSettings" .) }}
+{{- $files = regexReplaceAll (print `\n +` . ":.*") $files "" }}
 {{- end -}}
+# Only pods of the charts before 0.6.0 read this. They must be able to restart during an upgrade,
+# so Helm keeps the content that it finds. Later pods have their settings in annotations.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -31,22 +12,8 @@ metadata:
   labels:
     app.kubernetes.io/name: {{ $name }}
 data:
-  cluster.conf: |
-    # Permanent: a cluster that exists keeps the value that it was created with.
-    hash_tags={{ ternary "on" "off" .Values.hashTags }}
-  kv739d.yaml: |
-    # Settings for all pods. config/kv739d.yaml documents them.
-    tls.mode: require
-    tls.ca: /etc/kv739/tls/ca.crt
-    tls.certificate: /etc/kv739/tls/tls.crt
-    tls.key: /etc/kv739/tls/tls.key
-    tls.revoked: /etc/kv739/tls/revoked.crl
-    {{- if and $encryption.secret $encryption.key }}
-    encryption.key_file: /etc/kv739/encryption/{{ $encryption.key }}
-    {{- end }}
-    {{- with $encryption.oldKey }}
-    encryption.old_key_file: /etc/kv739/encryption/{{ . }}
-    {{- end }}
-    # The names of the Service {{ $name }} in the namespace {{ .Release.Namespace }}.
-    http.name: [{{ join ", " $names }}{{ range .Values.hostNames }}, {{ quote . }}{{ end }}]
-    {{- toYaml .Values.settings | nindent 4 }}
+  {{- with (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-settings")).data }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
+  {{- $files | nindent 2 }}
+  {{- end }}

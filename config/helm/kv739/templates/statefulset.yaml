@@ -1,6 +1,7 @@
 {{- $name := include "kv739.name" . -}}
 {{- $spec := include "kv739.server" . -}}
-{{- $checksum := print $spec (include (print .Template.BasePath "/settings.yaml") .) | sha256sum -}}
+{{- $files := include "kv739.files" . -}}
+{{- $checksum := print $spec $files | sha256sum -}}
 {{- with ((.Values.resources).limits).memory }}{{ include "kv739.checkMemory" . }}{{ end -}}
 {{- if and .Release.IsUpgrade (ne (int .Values.forceRevision) .Release.Revision) }}
 {{- include "kv739.checkRollout" (dict "Release" .Release "Values" .Values "checksum" $checksum) }}
@@ -17,7 +18,7 @@ spec:
   # No server is ready without the others, so OrderedReady would wait for ever.
   # Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # Longer than DNS caches keep a pod's old address (30 s).
+  # Longer than DNS caches keep a pod's old address (30 s). Updates ignore it before 1.34.
   minReadySeconds: 35
   selector:
     matchLabels:
@@ -28,6 +29,8 @@ spec:
         app.kubernetes.io/name: {{ $name }}
       annotations:
         checksum/pod: {{ quote $checksum }}
+        # Each pod keeps the settings of its own revision, so it can restart during any update.
+        {{- $files | nindent 8 }}
     spec:
       {{- $spec | nindent 6 }}
   volumeClaimTemplates:
