@@ -131,6 +131,23 @@ groups:
           summary: "an access token expires within 14 days or has expired; see kv739 token list"
           runbook: docs/operating/runbooks.md#kv739tokenexpires
 
+      # The delay allows for the rolling restart that turns encryption on or off.
+      - alert: Kv739ServerNotEncrypted
+        expr: kv739_encryption_enabled == 0 and on (job) kv739_encryption_enabled == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} stores plaintext, although other servers have a master key"
+          runbook: docs/operating/runbooks.md#kv739servernotencrypted
+
+      - alert: Kv739ConversionStalled
+        expr: kv739_encryption_pending_bytes > 0 and delta(kv739_encryption_pending_bytes[30m]) >= 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} makes no progress in encrypting or decrypting its files"
+          runbook: docs/operating/runbooks.md#kv739conversionstalled
+
       - alert: Kv739ZoneRisk
         expr: max by (job) (kv739_groups_at_zone_risk) > 0
         for: 1h

@@ -60,21 +60,24 @@ std::unique_ptr<Command> NewParser(bool in_shell, Options* options) {
                     "first of $KV739_CONFIG, ./config, ~/.config/kv739/config, "
                     "/etc/kv739/config, /etc/kv739/cluster.conf and a server "
                     "on localhost:50051")
-        ->type_name("CLUSTER")
-        ->check(RejectEmpty);
+        ->type_name("CLUSTER");
     app->add_option(
            "--ca", options->security.files.ca,
            "CA certificate that verifies the servers (default: $KV739_CA)")
-        ->type_name("FILE");
+        ->type_name("FILE")
+        ->check(MayBeEmpty());
     app->add_option("--cert", options->security.files.certificate,
                     "Client certificate (default: $KV739_CERT)")
-        ->type_name("FILE");
+        ->type_name("FILE")
+        ->check(MayBeEmpty());
     app->add_option("--key", options->security.files.key,
                     "Client private key (default: $KV739_KEY)")
-        ->type_name("FILE");
+        ->type_name("FILE")
+        ->check(MayBeEmpty());
     app->add_option("--token", options->security.token,
                     "Access token (default: $KV739_TOKEN)")
-        ->type_name("TOKEN");
+        ->type_name("TOKEN")
+        ->check(MayBeEmpty());
     app->add_option(
            "--namespace", options->key_namespace,
            "Read and write keys within this namespace, without its prefix")
@@ -90,7 +93,8 @@ std::unique_ptr<Command> NewParser(bool in_shell, Options* options) {
             "and watches print them");
     app->add_option("--session-file", options->session_file,
                     "Keep a session in FILE; `get` then makes session reads")
-        ->type_name("FILE");
+        ->type_name("FILE")
+        ->check(MayBeEmpty());
     app->add_option("--connect-timeout", options->connect_timeout_ms,
                     "Milliseconds that reads and writes wait for the first "
                     "connection (default: 1000)")
@@ -322,6 +326,7 @@ bool Parse(std::vector<std::string> words, const Options& options,
     if (wrong.empty()) wrong = MissingVerb(*app);
     if (wrong.empty()) wrong = error.what();
   }
+  if (wrong.empty()) wrong = EmptyValue(app.get());
   if (wrong.empty()) wrong = MisplacedNamespace(*app);
   if (wrong.empty()) wrong = EmptyCredential(*app, io.env);
   if (wrong.empty()) {

@@ -97,4 +97,14 @@ absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path) {
       "base64. Create a new key with `kv739 encryption keygen FILE`"));
 }
 
+std::string PassphraseWarning(const std::string& path,
+                              const EncryptionKey& key) {
+  // One random key in 10^13 consists of printable characters.
+  if (!std::ranges::all_of(key.bytes, absl::ascii_isprint)) return "";
+  return absl::StrCat(
+      "the key in ", path,
+      " looks like a passphrase, which is used as it is and may be "
+      "guessed; change to a key from `kv739 encryption keygen FILE`");
+}
+
 }  // namespace kv739::kv

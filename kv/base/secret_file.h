@@ -21,6 +21,10 @@ std::string WithoutByteOrderMark(absl::string_view text);
 // pipe. INVALID_ARGUMENT otherwise, also if it cannot be read.
 absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path);
 
+// A warning if the key from that file is text and not random bytes, or "".
+std::string PassphraseWarning(const std::string& path,
+                              const EncryptionKey& key);
+
 }  // namespace kv739::kv
 
 #endif  // KV739_KV_BASE_SECRET_FILE_H_

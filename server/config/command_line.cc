@@ -248,11 +248,9 @@ std::vector<std::string> WithTwoDashes(const CLI::App& app, int argc,
     const std::string name(absl::StripSuffix(argument, "="));
     const CLI::Option* option = app.get_option_no_throw(name);
     value_next = option != nullptr && option->get_items_expected_max() > 0;
-    if (value_next && name != argument) {
-      // The parser would give `--name=` the next word.
-      all.insert(all.end(), {name, ""});
-      value_next = false;
-      continue;
+    // The parser would give `--name=` the next word, or turn a flag on.
+    if (option != nullptr && name != argument) {
+      throw CLI::ValidationError(name + " has an empty value");
     }
     all.push_back(std::move(argument));
   }

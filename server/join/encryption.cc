@@ -16,6 +16,7 @@
 #include "kv/base/descriptor.h"
 #include "kv/base/secret_file.h"
 #include "server/base/durable_file.h"
+#include "server/log/logging.h"
 #include "server/wal/segment.h"
 
 namespace kv739::server {
@@ -108,6 +109,8 @@ std::string ReadMasterKey(const std::string& path, const std::string& dir,
     if (!fs::equivalent(at = at.parent_path(), dir, error)) continue;
     return path + " is inside the data directory; move it to another disk";
   }
+  const std::string weak = kv::PassphraseWarning(path, *key);
+  if (!weak.empty()) LogWarn(EventType::kServer, weak);
   *out = *key;
   return "";
 }

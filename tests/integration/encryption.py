@@ -398,6 +398,25 @@ class Refusals(SingleCase):
             self.cluster.kv739("encryption", "keygen", "a", may_fail=True).returncode, 1)
         self.assertEqual((self.home / "a").read_text(), text)
 
+    def test_the_check_of_a_rotation_needs_the_id_of_the_current_key(self) -> None:
+        self.assertEqual(self.cluster.kv739("encryption", "key-id", "a").stdout.strip(),
+                         self.ids["a"])
+        server = self.serve(self.settings("a"))
+        self.wait_until_stored_with("a", *self.address)
+        for key_id, status in ((self.ids["a"].upper(), 0), (self.ids["b"], 4), ("", 2),
+                               (self.ids["a"][2:], 2), ("x" * 16, 2)):
+            result = self.cluster.kv739(*self.address, "encryption", "status", "--key-id", key_id,
+                                        may_fail=True)
+            self.assertEqual((result.returncode, bool(result.stderr)), (status, bool(status)),
+                             result)
+        self.assertNotIn("passphrase", server.output())
+
+    def test_a_passphrase_works_with_a_warning(self) -> None:
+        (self.home / "a").write_text("correct horse battery staple 739\n")
+        self.assertIn("passphrase", self.serve(self.settings("a")).output())
+        for command in ("encryption key-id a", "backup create backup --key-file a"):
+            self.assertIn("passphrase", self.cluster.kv739(*self.address, *command.split()).stderr)
+
     def test_a_missing_or_wrong_key_loses_nothing(self) -> None:
         self.fill("a")
         needs = (self.ids["a"], "encryption.key_file", str(self.data))

@@ -62,9 +62,7 @@ constexpr char kRestoreHelp[] =
 
 CLI::Option* AddTextOption(CLI::App* verb, const char* name, const char* type,
                            std::string* text, const char* help) {
-  return verb->add_option(name, *text, help)
-      ->type_name(type)
-      ->check(RejectEmpty);
+  return verb->add_option(name, *text, help)->type_name(type);
 }
 
 // Decimal even with leading zeros, which the names of files have.
@@ -172,7 +170,8 @@ std::vector<CLI::Option*> AddPointOptions(CLI::App* verb, BackupArguments* a) {
 void AddSourceOptions(CLI::App* verb, BackupArguments* a) {
   AddBackupUrl(verb, a)->required();
   verb->add_option("--prefix", a->prefix, "Back up only keys with this prefix")
-      ->type_name("PREFIX");
+      ->type_name("PREFIX")
+      ->check(MayBeEmpty());
   AddTextOption(verb, "--name", "NAME", &a->name,
                 "Name in `kv739 status` (default: derived from URL)");
   verb->add_option_function<std::string>(
@@ -253,12 +252,14 @@ void AddForgetOptions(CLI::App* verb, BackupArguments* a) {
 
 void AddTargetOptions(CLI::App* verb, BackupArguments* a) {
   CLI::Option* prefix = verb->add_option("--prefix", a->prefix,
-                                         "Restore only keys with this prefix");
+                                         "Restore only keys with this prefix")
+                            ->check(MayBeEmpty());
   verb->add_option_function<std::string>(
           "--as", [a](const std::string& word) { a->as = word; },
           "Write them under this prefix instead")
       ->type_name("PREFIX")
-      ->needs(prefix->type_name("PREFIX"));
+      ->needs(prefix->type_name("PREFIX"))
+      ->check(MayBeEmpty());
   const auto set_slots = [a](const std::string& word) {
     a->lost_slots = word == "lost";
     if (a->lost_slots) return;

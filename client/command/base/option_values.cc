@@ -18,6 +18,8 @@ namespace {
 // `--name=--value`, whose value is not an option.
 constexpr absl::string_view kAttachedValue("\0=", 2);
 
+constexpr char kMayBeEmpty[] = "may be empty";
+
 bool IsLongOption(const CLI::App* command, const std::string& word) {
   if (!absl::StartsWith(word, "--")) return false;
   for (; command != nullptr; command = command->get_parent()) {
@@ -43,9 +45,6 @@ void AddValueRules(CLI::App* command, const CLI::Option* escaped) {
                                                 option->get_name(), "=", word));
       }
       std::string value = AsTyped(word);
-      if (option->get_expected_max() == 0 && value.empty() && !word.empty()) {
-        throw CLI::ValidationError("must not be empty");
-      }
       // The parser reads 010 as octal.
       while (value.size() > 1 && value[0] == '0' &&
              absl::ascii_isdigit(value[1]) &&
@@ -81,8 +80,21 @@ std::string AsTyped(absl::string_view word) {
   return std::string(absl::StripSuffix(word, kAttachedValue));
 }
 
-std::string RejectEmpty(const std::string& word) {
-  return Unprotected(word).empty() ? "must not be empty" : "";
+CLI::Validator MayBeEmpty() { return CLI::Validator().name(kMayBeEmpty); }
+
+std::string EmptyValue(CLI::App* app) {
+  for (CLI::Option* option : app->get_options()) {
+    for (const std::string& word : option->results()) {
+      if (!Unprotected(word).empty()) continue;
+      try {
+        option->get_validator(kMayBeEmpty);
+      } catch (const CLI::OptionNotFound&) {
+        return option->get_name() + ": must not be empty";
+      }
+    }
+  }
+  const std::vector<CLI::App*> chosen = app->get_subcommands();
+  return chosen.empty() ? "" : EmptyValue(chosen.front());
 }
 
 CLI::Validator WholeNumber() {

@@ -19,8 +19,12 @@ void PrepareValues(CLI::App* app, std::vector<std::string>* words);
 // One of those words as the user typed it.
 std::string AsTyped(absl::string_view word);
 
-// A check for a value that an unset variable of a script must not turn off.
-std::string RejectEmpty(const std::string& word);
+// An empty value usually comes from an unset variable of a script. It is an
+// error unless its option or argument has this check.
+CLI::Validator MayBeEmpty();
+
+// After parsing: that error, or "".
+std::string EmptyValue(CLI::App* app);
 
 // Rejects -1, which the parser would read as a very large number.
 CLI::Validator WholeNumber();

@@ -58,7 +58,8 @@ constexpr char kFooter[] =
 void AddWorkOptions(CLI::App* verb, BenchArguments* a) {
   verb->add_option("--workload", a->workload,
                    "put, set, get, range, or YCSB a to f (default: a)")
-      ->type_name("NAME");
+      ->type_name("NAME")
+      ->check(command::MayBeEmpty());
   verb->add_option("--mix", a->mix,
                    "Run N % reads and the rest updates, instead of a workload")
       ->check(CLI::Range(0, 100));
@@ -112,7 +113,8 @@ void AddResultOptions(CLI::App* verb, BenchArguments* a) {
       ->check(CLI::Range(0.0, kMaxSeconds));
   verb->add_option("--warmup", a->warmup, "Seconds of warm-up (default: 2)")
       ->check(CLI::Range(0.0, kMaxSeconds));
-  verb->add_option("--seed", a->seed, "Random seed (default: 1)");
+  verb->add_option("--seed", a->seed, "Random seed (default: 1)")
+      ->check(command::MayBeEmpty());
   verb->add_option("--pid", a->pids,
                    "Report the CPU time of these local processes")
       ->type_name("PID,...")
@@ -127,11 +129,11 @@ void AddResultOptions(CLI::App* verb, BenchArguments* a) {
           },
           "Write the results as JSON to FILE or standard output")
       ->expected(0, 1)
-      ->type_name("[FILE]");
+      ->type_name("[FILE]")
+      ->check(command::MayBeEmpty());
   verb->add_option("--target-file", a->target_file,
                    "Check the results against the bounds in FILE")
-      ->type_name("FILE")
-      ->check(command::RejectEmpty);
+      ->type_name("FILE");
 }
 
 absl::Status CheckTarget(BenchArguments* a) {

@@ -86,14 +86,14 @@ void AddLeader(Command* app) {
       [group, to](Context& c) { return LeaderMove(c, *group, *to); });
   AddGroupArgument(move, group);
   move->add_option(
-      "TARGET", *to,
-      "New leader's host:port (default: the most up-to-date follower)");
+          "TARGET", *to,
+          "New leader's host:port (default: the most up-to-date follower)")
+      ->check(MayBeEmpty());
   Command* prefer =
       leader->Add("prefer", "Keep leaders in one zone while it is available",
                   {"kv739 leader prefer rack1", "kv739 leader prefer --none"},
                   [to](Context& c) { return LeaderPrefer(c, *to); });
-  prefer->add_option("ZONE", *to, "The zone that leaders move to")
-      ->check(RejectEmpty);
+  prefer->add_option("ZONE", *to, "The zone that leaders move to");
   prefer->add_flag("--none", *app->Keep(false),
                    "Spread leaders over all zones again");
   prefer->require_option(1);

@@ -227,9 +227,7 @@ void AddMember(Command* app) {
                     return ServerStart(c, *address, true, *zone);
                   });
   AddAddressArgument(add, address);
-  add->add_option("--zone", *zone, "The server's zone")
-      ->type_name("ZONE")
-      ->check(RejectEmpty);
+  add->add_option("--zone", *zone, "The server's zone")->type_name("ZONE");
   add->footer(kJoinHelp);
 
   AddLeave(member, "remove", "Remove servers from the cluster permanently",

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/command/base/interrupt.h"
+#include "client/command/base/option_values.h"
 #include "client/command/base/options.h"
 #include "client/command/cluster/ping_stats.h"
 #include "client/command/commands.h"
@@ -171,9 +172,11 @@ void AddPing(Command* app) {
                [a](Context& c) { return Ping(c, *a); });
   ping->add_option("ADDRESS,--addr", a->address,
                    "The server's host:port, also accepted as --addr (default: "
-                   "every server, or localhost:50051 without a cluster file)");
+                   "every server, or localhost:50051 without a cluster file)")
+      ->check(MayBeEmpty());
   ping->add_option("--id", a->id, "Label for the output lines")
-      ->type_name("NAME");
+      ->type_name("NAME")
+      ->check(MayBeEmpty());
   ping->add_option_function<std::string>(
           "--mode",
           [a](const std::string& mode) {

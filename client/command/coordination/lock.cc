@@ -378,8 +378,10 @@ CLI::Option* AddLockCommand(CLI::App* verb, LockArguments* a) {
     }
     if (a->command.empty()) throw CLI::RequiredError("COMMAND");
   };
-  return verb->add_option_function<std::vector<std::string>>(
-      "COMMAND", set, "Program and its arguments, after --");
+  return verb
+      ->add_option_function<std::vector<std::string>>(
+          "COMMAND", set, "Program and its arguments, after --")
+      ->check(MayBeEmpty());
 }
 
 // Returns the options.
@@ -435,7 +437,6 @@ void AddElect(Command* app) {
       "NAME",
       [a](const std::string& word) { a->candidate = Unprotected(word); },
       "Name of this candidate");
-  name->check(RejectEmpty);
   AddLockCommand(verb, a);
   const std::vector<CLI::Option*> options = AddLockOptions(verb, a);
   CLI::Option* observe = verb->add_flag("--observe", watch->leaders,

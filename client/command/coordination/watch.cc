@@ -285,19 +285,20 @@ void AddWatch(Command* app) {
                 "kv739 watch --prefix config/ --list",
                 "kv739 watch --prefix orders/ --cursor-file cursor --json"})
           ->footer(kWatchHelp);
-  const CLI::Option* key = verb->add_option("KEY", a->key, "Key name");
+  const CLI::Option* key =
+      verb->add_option("KEY", a->key, "Key name")->check(MayBeEmpty());
   // The value is optional, so that `watch KEY --prefix` works too.
   const CLI::Option* by_prefix =
       verb->add_option("--prefix", *prefix,
                        "Watch the keys with this prefix ('' for all)")
           ->type_name("PREFIX")
-          ->expected(0, 1);
+          ->expected(0, 1)
+          ->check(MayBeEmpty());
   verb->add_flag("--list", a->list,
                  "First print the current keys, unless resuming");
   verb->add_option("--cursor-file", a->cursor_file,
                    "Save the position in FILE, and resume from it")
-      ->type_name("FILE")
-      ->check(RejectEmpty);
+      ->type_name("FILE");
   verb->add_flag("--relist", a->relist,
                  "If events are gone, list the keys and continue");
   AddCount(verb, &a->count, "Exit after this many events");

@@ -70,7 +70,8 @@ void TakeValue(CLI::App* verb, KeyArguments* a) {
   verb->add_option("VALUE", a->value,
                    append ? "Text to append, or - to read standard input"
                           : "Value, or - to read standard input")
-      ->required();
+      ->required()
+      ->check(MayBeEmpty());
   TakeTtl(verb, a,
           append ? "Time to live, such as 30s (default: unchanged)"
                  : "Time to live, such as 30s (default: none)");
@@ -94,8 +95,17 @@ void TakeConsistency(CLI::App* verb, KeyArguments* a, CLI::Option* prefix) {
   };
   CLI::Option* stale = verb->add_flag_callback(
       "--stale", set_stale, "Read from any replica; may be out of date");
+  const auto set_session = [verb, a] {
+    const CLI::Option* file =
+        verb->get_parent()->get_option_no_throw("--session-file");
+    if (file != nullptr && !file->empty() && file->results().front().empty()) {
+      throw CLI::ValidationError("--session-file",
+                                 "must not be empty with --session");
+    }
+    a->request.stale = KV739_READ_SESSION;
+  };
   verb->add_flag_callback(
-          "--session", [a] { a->request.stale = KV739_READ_SESSION; },
+          "--session", set_session,
           "Read from any replica that has what this shell or --session-file "
           "has seen")
       ->excludes(stale, prefix);
@@ -120,7 +130,9 @@ void TakeGet(CLI::App* verb, KeyArguments* a) {
     a->scan.prefix = prefix;
   };
   CLI::Option* prefix = verb->add_option_function<std::string>(
-      "--prefix", set_prefix, "List all keys with this prefix, like `scan`");
+                                "--prefix", set_prefix,
+                                "List all keys with this prefix, like `scan`")
+                            ->check(MayBeEmpty());
   prefix->type_name("PREFIX")->excludes(verb->get_option("KEY"), output,
                                         verbose);
   verb->add_flag("-k,--keys-only", a->scan.keys_only,

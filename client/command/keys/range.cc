@@ -97,11 +97,14 @@ int RunRange(Context& context, const RangeWords& w, const KeyBounds& bounds) {
 }
 
 void AddRangeOptions(CLI::App* verb, RangeWords* w) {
-  verb->add_option("FROM", w->bounds.from, "First key, which need not exist");
+  verb->add_option("FROM", w->bounds.from, "First key, which need not exist")
+      ->check(MayBeEmpty());
   verb->add_option("TO", w->bounds.to,
-                   "Stop before this key (default: no bound)");
+                   "Stop before this key (default: no bound)")
+      ->check(MayBeEmpty());
   verb->add_option("--prefix", w->scan.prefix, "Only keys with this prefix")
-      ->type_name("PREFIX");
+      ->type_name("PREFIX")
+      ->check(MayBeEmpty());
   CLI::Option* const for_listing[] = {
       verb->add_flag("-r,--reverse", w->reverse,
                      "Print the greatest key first"),
@@ -111,7 +114,8 @@ void AddRangeOptions(CLI::App* verb, RangeWords* w) {
       verb->add_option("--after", w->after,
                        "Continue after this key; add --escaped to pass the "
                        "last one as it was printed")
-          ->type_name("KEY"),
+          ->type_name("KEY")
+          ->check(MayBeEmpty()),
       verb->add_flag("-k,--keys-only", w->scan.keys_only, "Omit the values"),
       verb->add_flag("-0,--null", w->scan.nul,
                      "Print raw bytes, with a NUL after each key and value")};

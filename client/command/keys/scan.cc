@@ -21,7 +21,8 @@ void AddScan(Command* app) {
   Command* scan = app->Add("scan", "List keys and their values",
                            {"kv739 scan users/ --limit 10"},
                            [a](Context& c) { return Scan(c, *a); });
-  scan->add_option("PREFIX", a->prefix, "Key prefix (default: all keys)");
+  scan->add_option("PREFIX", a->prefix, "Key prefix (default: all keys)")
+      ->check(MayBeEmpty());
   scan->add_flag("-k,--keys-only", a->keys_only, "Omit the values");
   scan->add_option("--limit", a->limit,
                    "Maximum number of keys (default: no limit)")

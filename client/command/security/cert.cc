@@ -8,7 +8,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/command/base/option_values.h"
 #include "client/command/commands.h"
 #include "client/command/security/ca_directory.h"
 #include "client/command/security/certificates.h"
@@ -277,8 +276,7 @@ void AddCert(Command* app) {
     CLI::App* verb = cert->Add(name, what, examples,
                                [a, run](Context& c) { return run(c, *a); });
     verb->add_option("--dir", a->folder, "CA directory (default: .)")
-        ->type_name("DIR")
-        ->check(RejectEmpty);
+        ->type_name("DIR");
     return verb;
   };
   const auto add_days = [&](CLI::App* verb, const char* what) {

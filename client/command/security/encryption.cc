@@ -10,9 +10,17 @@
 #include "client/command/report/table.h"
 #include "client/command/security/pem_files.h"
 #include "kv/base/cipher.h"
+#include "kv/base/secret_file.h"
+#include "kv/base/text_encoding.h"
 
 namespace kv739::command {
 namespace {
+
+int ShowKeyId(Context& context, const kv::EncryptionKey& key) {
+  const std::string id = absl::BytesToHexString(key.Id());
+  context.Show(id + "\n", {{"key_id", id}});
+  return kOk;
+}
 
 int EncryptionKeygen(Context& context, const std::string& path) {
   const kv::EncryptionKey key{kv::RandomBytes(kv::kCipherKeyBytes)};
@@ -20,9 +28,24 @@ int EncryptionKeygen(Context& context, const std::string& path) {
       CreateSecretFile(path, absl::BytesToHexString(key.bytes) + "\n");
   if (!status.ok()) return context.Fail(kNo, std::string(status.message()));
   context.changed = true;
-  const std::string id = absl::BytesToHexString(key.Id());
-  context.Show(id + "\n", {{"key_id", id}});
-  return kOk;
+  return ShowKeyId(context, key);
+}
+
+int EncryptionKeyId(Context& context, const std::string& path) {
+  const absl::StatusOr<kv::EncryptionKey> key = kv::ReadKeyFile(path);
+  if (!key.ok()) return context.FailUsage(key.status());
+  const std::string weak = kv::PassphraseWarning(path, *key);
+  if (!weak.empty()) context.io.err << "kv739: warning: " << weak << std::endl;
+  return ShowKeyId(context, *key);
+}
+
+// In lower case, as servers report it.
+std::string KeyIdArgument(const std::string& word) {
+  const std::string id = DecodeHex(word).value_or("");
+  if (id.size() == kv::kKeyIdBytes) return absl::BytesToHexString(id);
+  throw CLI::ValidationError(
+      "expected the 16 hexadecimal digits that `kv739 encryption key-id FILE` "
+      "prints");
 }
 
 int EncryptionStatus(Context& context, const std::string& key_id) {
@@ -48,6 +71,10 @@ int EncryptionStatus(Context& context, const std::string& key_id) {
   }
   context.Show(table.Format(context.UseColor()),
                {{"servers", std::move(rows)}});
+  if (states.contains("")) {
+    return context.Fail(kDegraded,
+                        "not every server reports the key " + key_id);
+  }
   const bool done = states.contains("encrypted") || states.contains("off");
   return done && states.size() == 1 ? kOk : kDegraded;
 }
@@ -64,6 +91,12 @@ void AddEncryption(Command* app) {
             [path](Context& c) { return EncryptionKeygen(c, *path); })
       ->add_option("FILE", *path, "New file for the key")
       ->required();
+  encryption
+      ->Add("key-id", "Print the ID of an existing master key",
+            {"kv739 encryption key-id /etc/kv739/master.key"},
+            [path](Context& c) { return EncryptionKeyId(c, *path); })
+      ->add_option("FILE", *path, "File with the key")
+      ->required();
   auto* const id = app->Keep<std::string>();
   encryption
       ->Add("status",
@@ -71,7 +104,8 @@ void AddEncryption(Command* app) {
             {"kv739 encryption status"},
             [id](Context& c) { return EncryptionStatus(c, *id); })
       ->add_option("--key-id", *id, "Also require this key on all servers")
-      ->type_name("ID");
+      ->type_name("ID")
+      ->transform(KeyIdArgument);
 }
 
 }  // namespace kv739::command

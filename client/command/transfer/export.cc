@@ -1,5 +1,6 @@
 // export: its command line. exporter.cc does the work.
 #include "client/command/backup/backup.h"
+#include "client/command/base/option_values.h"
 #include "client/command/commands.h"
 #include "client/command/transfer/transfer.h"
 
@@ -19,7 +20,8 @@ constexpr char kExportHelp[] =
 
 void AddExportOptions(CLI::App* verb, ExportArguments* a) {
   verb->add_option("--prefix", a->prefix, "Export only keys with this prefix")
-      ->type_name("PREFIX");
+      ->type_name("PREFIX")
+      ->check(MayBeEmpty());
   verb->add_option("--format", a->format, "Output format (default: jsonl)")
       ->check(CLI::IsMember({"jsonl", "csv"}));
   verb->add_flag("--base64", a->base64,

@@ -45,9 +45,7 @@ void AddEtcdOptions(CLI::App* verb, ImportArguments* a) {
 void AddRedisOptions(CLI::App* verb, ImportArguments* a) {
   const auto add = [verb](const char* name, std::string* path,
                           const char* help) {
-    return verb->add_option(name, *path, help)
-        ->type_name("FILE")
-        ->check(RejectEmpty);
+    return verb->add_option(name, *path, help)->type_name("FILE");
   };
   add("--redis-password-file", &a->redis_password_file,
       "File with the password (default: $REDISCLI_AUTH)");
@@ -78,8 +76,7 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
   verb->add_flag("--no-header", a->no_header,
                  "Read CSV that has no header row");
   verb->add_option("--prefix", a->prefix, "Import only keys with this prefix")
-      ->type_name("PREFIX")
-      ->check(RejectEmpty);
+      ->type_name("PREFIX");
   verb->add_flag("--if-absent", a->if_absent, "Do not overwrite existing keys");
   verb->add_option("--rate", a->rate, "Maximum keys per second")
       ->check(CLI::Range(1, 1'000'000'000));
@@ -90,8 +87,7 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
       ->check(WholeNumber());
   verb->add_option("--skip-bad", a->skip_bad,
                    "Write bad lines or keys to FILE and import the rest")
-      ->type_name("FILE")
-      ->check(RejectEmpty);
+      ->type_name("FILE");
   AddEtcdOptions(verb, a);
   AddRedisOptions(verb, a);
   verb->footer(kImportHelp);

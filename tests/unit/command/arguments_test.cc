@@ -4,6 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <sstream>
+
+#include "client/command/base/line.h"
 #include "kv739/version.h"
 #include "tests/unit/command/harness.h"
 
@@ -118,6 +121,40 @@ TEST(Arguments, AnEmptyValueSelectsNothingElse) {
   EXPECT_THAT(
       RunCommand({"--token=", "get", "k"}, "", {{"KV739_TOKEN", "admin"}}).err,
       HasSubstr("--token is empty, but $KV739_TOKEN is set"));
+}
+
+TEST(Arguments, OnlyHarmlessValuesMayBeEmpty) {
+  const auto error = [](absl::string_view line) {
+    std::istringstream in;
+    std::ostringstream out;
+    const Io io{in,    out,
+                out,   false,
+                false, [](const char*) -> const char* { return nullptr; }};
+    Parsed parsed;
+    int exit = kOk;
+    Parse(*SplitLine(line), Options(), /*in_shell=*/false, io, &parsed, &exit);
+    return out.str();
+  };
+  for (const char* line :
+       {"--ca '' --cert '' --key '' --token '' --session-file '' get k",
+        "put k ''", "get '' --prefix", "scan ''", "keys *",
+        "range '' '' --prefix '' --after ''", "watch '' --prefix",
+        "watch k --prefix", "watch --prefix=", "export --prefix ''",
+        "backup create b --prefix ''", "backup follow b --prefix ''",
+        "restore b --prefix '' --as ''", "lock k -- echo ''",
+        "elect k n -- echo ''", "leader move 0 ''", "ping '' --id ''",
+        "bench --workload '' --seed '' --json="}) {
+    EXPECT_THAT(error(line), IsEmpty()) << line;
+  }
+  for (const char* line :
+       {"del k ''", "--json= get k", "--session-file '' get k --session",
+        "get k --session --session-file=", "export --stale --server ''",
+        "token add t --namespace a --namespace ''", "member remove db1 ''",
+        "elect -- -k ''", "encryption key-id ''"}) {
+    EXPECT_THAT(error(line), HasSubstr("must not be empty")) << line;
+  }
+  EXPECT_THAT(error("encryption status --key-id="),
+              HasSubstr("16 hexadecimal"));
 }
 
 TEST(Arguments, NumbersWithLeadingZerosAreDecimal) {

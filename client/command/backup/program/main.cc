@@ -25,6 +25,8 @@ absl::Status WithFiles(FileCommand command, const BackupArguments& arguments,
     auto read = kv::ReadKeyFile(arguments.key_file);
     if (!read.ok()) return read.status();
     key = *std::move(read);
+    const std::string weak = kv::PassphraseWarning(arguments.key_file, *key);
+    if (!weak.empty()) reporter.Warn(weak);
   }
   backup::Repository repository(storage->get(), std::move(key));
   const std::unique_ptr<backup::Storage> scratch =

@@ -130,6 +130,8 @@ TEST(CommandLine, WhatIsMissingOrDoesNotGoTogether) {
   EXPECT_THAT(ErrorOf({"-c", ""}), HasSubstr("-c has an empty value"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1", "--data", ""}),
               HasSubstr("--data has an empty value"));
+  EXPECT_THAT(ErrorOf({"--single", "--new-cluster="}),
+              HasSubstr("--new-cluster has an empty value"));
   EXPECT_THAT(ErrorOf({"--data", "a", "--data", "b"}), HasSubstr("--data"));
 }
 

@@ -397,6 +397,39 @@ tests:
               summary: the keys of 2048 slots were lost with their group, and are closed until they are restored
               runbook: docs/operating/runbooks.md#kv739slotslost
 
+  - name: a server has no key, and another's conversion stops
+    interval: 1m
+    input_series:
+      - series: kv739_encryption_enabled{job="kv739", instance="A"}
+        values: 1x200
+      - series: kv739_encryption_enabled{job="kv739", instance="B"}
+        values: 0x200
+      - series: kv739_encryption_enabled{job="plaintext", instance="C"}
+        values: 0x200
+      - series: kv739_encryption_pending_bytes{job="kv739", instance="A"}
+        values: 0 9000-10x100 8000x99
+      - series: kv739_encryption_pending_bytes{job="kv739", instance="B"}
+        values: 0x200
+    alert_rule_test:
+      - eval_time: 55m
+        alertname: Kv739ServerNotEncrypted
+      - eval_time: 65m
+        alertname: Kv739ServerNotEncrypted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, instance: B}
+            exp_annotations:
+              summary: B stores plaintext, although other servers have a master key
+              runbook: docs/operating/runbooks.md#kv739servernotencrypted
+      - eval_time: 100m
+        alertname: Kv739ConversionStalled
+      - eval_time: 195m
+        alertname: Kv739ConversionStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, instance: A}
+            exp_annotations:
+              summary: A makes no progress in encrypting or decrypting its files
+              runbook: docs/operating/runbooks.md#kv739conversionstalled
+
   - name: a poor spread over zones lasts for an hour
     interval: 1m
     input_series:
