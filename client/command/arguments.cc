@@ -324,6 +324,9 @@ bool Parse(std::vector<std::string> words, const Options& options,
     // A word that nobody takes explains the error better than its effect.
     wrong = CheckRest(*app);
     if (wrong.empty()) wrong = MissingVerb(*app);
+    if (wrong.empty() && error.get_name() == "ConversionError") {
+      wrong = EmptyValue(app.get());
+    }
     if (wrong.empty()) wrong = error.what();
   }
   if (wrong.empty()) wrong = EmptyValue(app.get());

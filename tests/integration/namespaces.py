@@ -73,7 +73,7 @@ class Namespaces(single_server.Case):
             "counted": True, "full": False, "index": "ready"})
         self.expect("kv739 namespace add orders --prefix orders/", "already exists", 1)
         self.expect("kv739 namespace add inner --prefix orders/eu/", "overlaps", 1)
-        self.expect("kv739 namespace add all --prefix ''", "the prefix of a namespace", 2)
+        self.expect("kv739 namespace add all --prefix ''", "must not be empty", 2)
         self.expect("kv739 namespace set absent --sorted", "there is no namespace absent", 2)
         self.expect("kv739 namespace set orders", "name a setting", 2)
         self.expect("kv739 namespace set orders --max-keys 0", "above 0, or off", 2)
