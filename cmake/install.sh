@@ -23,7 +23,8 @@ declare -Ar PACKAGES=(
   [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
     default-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
-    iproute2 python3-redis python3-rq python3-yaml python3-cryptography e2fsprogs'
+    iproute2 python3-redis python3-rq python3-yaml python3-cryptography e2fsprogs
+    xfsprogs btrfs-progs'
   # The console's test clicks in it; without it that test is skipped.
   [browser]='chromium chromium-driver'
   # For the long tests of Redis clients; and the npm packages that are installed below.

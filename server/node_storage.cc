@@ -1,16 +1,40 @@
 #include "server/node_storage.h"
 
+#include <sys/vfs.h>
+
 #include "server/log/logging.h"
 #include "server/metrics/timed_file_system.h"
+#include "server/os/exit_code.h"
 #include "server/os/process_end.h"
 
 namespace kv739::server {
+namespace {
+
+bool CopiesOnWrite(const std::string& directory) {
+  constexpr uint32_t kBtrfs = 0x9123683e;
+  constexpr uint32_t kZfs = 0x2fc12fc1;
+  constexpr uint32_t kBcachefs = 0xca451a4e;
+  struct statfs disk = {};
+  if (statfs(directory.c_str(), &disk) != 0) return false;
+  const auto type = static_cast<uint32_t>(disk.f_type);
+  return type == kBtrfs || type == kZfs || type == kBcachefs;
+}
+
+}  // namespace
 
 absl::Status NodeStorage::Start() {
+  if (const uint64_t limit = config_.settings.storage_max_bytes;
+      limit != 0 && limit < 2 * config_.settings.disk_reserve_bytes) {
+    return WithExit(
+        absl::InvalidArgumentError("storage.max_bytes must be at least twice "
+                                   "storage.disk_reserve_bytes"),
+        kExitUsage);
+  }
   DataDirectory* const directory = identity_->directory();
   file_system_ = MakeTimedFileSystem(wal::FileSystem::Posix(), &sync_monitor_);
   disk_ = kv::SpaceLedger::Open(directory->db_path(), directory->wal_path(),
-                                config_.settings.disk_reserve_bytes);
+                                config_.settings.disk_reserve_bytes,
+                                config_.settings.storage_max_bytes);
   auto storage = OpenServerStorage(
       {config_.settings, config_.memory.bytes, directory, file_system_.get(),
        identity_->first_map(), identity_->self().id, identity_->HasOnlyCopy(),
@@ -23,6 +47,14 @@ absl::Status NodeStorage::Start() {
             replica.state.applied.value(), ", ", replica.state.entries.size(),
             replica.state.entries.size() == 1 ? " entry" : " entries",
             " to replay, ", replica.state.hard_state.term);
+  }
+  if (CopiesOnWrite(directory->db_path()) ||
+      CopiesOnWrite(directory->wal_path())) {
+    LogWarn(
+        EventType::kStorage,
+        "the data directory is on a file system that copies on write, so no "
+        "space can be set aside; if the disk fills up, deletes and a restart "
+        "may have to wait for space. Prefer ext4 or XFS");
   }
   disk_->Check();
   if (disk_->full()) LogWarn(EventType::kStorage, disk_->Describe());
@@ -45,7 +77,8 @@ absl::Status NodeStorage::Start() {
         const wal::WalStats wal = opened_.wal->stats();
         return reclaimer_->store_bytes() +
                (wal.segments + wal.spares) * config_.settings.wal_segment_bytes;
-      }});
+      },
+      config_.settings.storage_max_bytes});
   directory->FollowConversion();
   return absl::OkStatus();
 }
@@ -84,8 +117,8 @@ void NodeStorage::LookAfter() const {
   identity_->directory()->FollowConversion();
 }
 
-// Writes wait for space. They fail only at a stop, or on a file system that
-// copies on write and so breaks its allocations.
+// Writes wait for space. They fail only at a stop, or if a sync of a directory
+// or of the store has failed, which cannot safely be repeated.
 void NodeStorage::RestartIfOutOfSpace(const absl::Status& status) const {
   if (absl::IsResourceExhausted(status) && disk_->waits()) StartAfresh(status);
 }

@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cerrno>
 #include <filesystem>
 #include <memory>
 #include <mutex>
@@ -77,6 +78,16 @@ constexpr uint64_t kDeletedAtOnce = 8 << 20;
 constexpr double kMaxTrashShare = 0.6;
 constexpr size_t kInfoLogBytes = 16 << 20;
 constexpr size_t kInfoLogFiles = 4;
+
+absl::Status CreateDirectories(const std::string& dir) {
+  std::error_code error;
+  fs::create_directories(dir, error);
+  if (!error) return absl::OkStatus();
+  const std::string what = absl::StrCat(dir, ": ", error.message());
+  return error.value() == ENOSPC || error.value() == EDQUOT
+             ? absl::ResourceExhaustedError(what)
+             : absl::InternalError(what);
+}
 
 class RocksBatch : public Batch {
  public:
@@ -267,11 +278,7 @@ class RocksEngine : public Engine {
       const std::string& dir) override {
     absl::StatusOr<RangeSet::Claim> claim = ingested_ranges_.Take(begin, end);
     if (!claim.ok()) return claim.status();
-    std::error_code error;
-    fs::create_directories(dir, error);
-    if (error) {
-      return absl::InternalError(absl::StrCat(dir, ": ", error.message()));
-    }
+    if (absl::Status s = CreateDirectories(dir); !s.ok()) return s;
     {
       const std::lock_guard lock(cleaned_mutex_);
       if (!cleaned_.contains(dir)) {
@@ -427,11 +434,8 @@ absl::Status CheckOptions(const rocksdb::DB& db) {
 // alone, the store was never finished: each opening begins a new manifest
 // before the store holds anything.
 absl::Status CheckDirectory(const std::string& dir) {
+  if (absl::Status s = CreateDirectories(dir); !s.ok()) return s;
   std::error_code error;
-  fs::create_directories(dir, error);
-  if (error) {
-    return absl::InternalError(absl::StrCat(dir, ": ", error.message()));
-  }
   if (fs::exists(fs::path(dir) / "CURRENT", error)) return absl::OkStatus();
   for (fs::directory_iterator it(dir, error), end; !error && it != end;
        it.increment(error)) {

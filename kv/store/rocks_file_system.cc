@@ -96,8 +96,10 @@ class RocksFileSystem::WritableFile
 
   IOStatus Append(const Slice& data, const IOOptions& options,
                   IODebugContext* debug) override {
-    const IOStatus status = Extend(data.size(), options, debug);
-    return Seen(status.ok() ? target()->Append(data, options, debug) : status);
+    const uint64_t offset = std::exchange(size_, size_ + data.size());
+    return Seen(files_->Allocate(purpose_, data.size(), [&] {
+      return WriteAt(offset, data, options, debug);
+    }));
   }
   IOStatus Append(const Slice& data, const IOOptions& options,
                   const DataVerificationInfo& /*ignored by POSIX files*/,
@@ -126,15 +128,19 @@ class RocksFileSystem::WritableFile
   }
 
  private:
-  IOStatus Extend(uint64_t bytes, const IOOptions& options,
-                  IODebugContext* debug) {
-    const uint64_t offset = std::exchange(size_, size_ + bytes);
-    return files_->Allocate(purpose_, bytes, [&] {
-      // Not all file systems can allocate. The write reports other errors.
-      const IOStatus status =
-          Named(target()->Allocate(offset, bytes, options, debug));
-      return status.IsNoSpace() ? status : IOStatus::OK();
-    });
+  // A failed append may have written a part of its data, which moves the file's
+  // position. From then on, each write names its offset.
+  IOStatus WriteAt(uint64_t offset, const Slice& data, const IOOptions& options,
+                   IODebugContext* debug) {
+    // Not all file systems can allocate. The write reports other errors.
+    IOStatus status =
+        Named(target()->Allocate(offset, data.size(), options, debug));
+    if (status.IsNoSpace()) return status;
+    status = positioned_
+                 ? target()->PositionedAppend(data, offset, options, debug)
+                 : target()->Append(data, options, debug);
+    if (!status.ok()) positioned_ = true;
+    return Named(std::move(status));
   }
 
   IOStatus Seen(IOStatus status) {
@@ -146,6 +152,7 @@ class RocksFileSystem::WritableFile
   const bool manifest_;
   const Purpose purpose_;
   uint64_t size_ = 0;
+  bool positioned_ = false;
 };
 
 class RocksFileSystem::Directory : public rocksdb::FSDirectoryWrapper {
@@ -189,17 +196,13 @@ IOStatus RocksFileSystem::Allocate(Purpose purpose, uint64_t bytes,
   }
   if (purpose < Purpose::kFlush) return allocate();
   IOStatus status;
-  space->WaitUntil([&] {
-    if (purpose == Purpose::kMetadata) {
-      space->Allocate(bytes, [&] { return ToStatus(status = allocate()); })
-          .IgnoreError();
-    } else if (space->Measure() < static_cast<int64_t>(bytes)) {
-      // A file system that copies on write may allocate what it does not have.
-      status = IOStatus::NoSpace("not enough disk space for a flush");
-    } else {
-      status = allocate();
-    }
-    return !status.IsNoSpace();
+  const auto attempt = [&] { return ToStatus(status = allocate()); };
+  space->RetryWhileFull([&] {
+    if (purpose == Purpose::kMetadata) return space->Allocate(bytes, attempt);
+    if (space->Measure() >= static_cast<int64_t>(bytes)) return attempt();
+    // A file system that copies on write may allocate what it does not have.
+    status = IOStatus::NoSpace("not enough disk space for a flush");
+    return ToStatus(status);
   });
   return status;
 }
@@ -269,7 +272,11 @@ IOStatus RocksFileSystem::RenameFile(const std::string& from,
     return IOStatus::NotSupported(from,
                                   "delayed deletion is disabled for this file");
   }
-  IOStatus status = Named(target()->RenameFile(from, to, options, debug));
+  const auto rename = [&] {
+    return Named(target()->RenameFile(from, to, options, debug));
+  };
+  IOStatus status =
+      IsCurrent(to) ? Allocate(Purpose::kMetadata, 0, rename) : rename();
   if (!status.ok() && IsCurrent(to)) manifest_in_doubt_ = true;
   return status;
 }

@@ -8,6 +8,7 @@
 //   RocksDB looks then, and when it opens the store, for what is of no use.
 // - Space is allocated before it is written. Without any, a compaction or an
 //   ingestion fails, and all else waits, so that RocksDB sees only a slow disk.
+//   The same holds if the write itself finds no space, but not for a sync.
 //   Files other than tables may take the ballast.
 // - Reads are seen by ReadWatch, and a file that could not be read when it was
 //   looked at is not ingested: a link is how RocksDB takes it over.

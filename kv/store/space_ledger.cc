@@ -5,12 +5,33 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
+#include <cstring>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/store/space_limit.h"
 
 namespace kv739::kv {
 namespace {
+
+// A new file needs an inode as well as blocks, so the ballast includes this
+// many empty files. A start creates about five files.
+constexpr int kSpareInodes = 16;
+
+bool CreateSpareInode(const std::string& ballast, int number) {
+  const std::string path = absl::StrCat(ballast, ".", number);
+  const int file = open(path.c_str(), O_WRONLY | O_CLOEXEC | O_CREAT, 0644);
+  return file >= 0 && close(file) == 0;
+}
+
+bool RemoveSpareInode(const std::string& ballast) {
+  for (int number = 0; number < kSpareInodes && !ballast.empty(); ++number) {
+    if (unlink(absl::StrCat(ballast, ".", number).c_str()) == 0) return true;
+  }
+  return false;
+}
 
 SpaceLedger::Probe ProbeOf(std::string directory) {
   return [directory = std::move(directory)]() -> std::optional<uint64_t> {
@@ -47,24 +68,33 @@ SpaceLedger::SpaceLedger(Probe probe, uint64_t reserve_bytes,
 
 std::unique_ptr<SpaceLedger> SpaceLedger::Open(const std::string& store,
                                                const std::string& log,
-                                               uint64_t reserve_bytes) {
-  auto ledger = std::make_unique<SpaceLedger>(
-      ProbeOf(store), reserve_bytes,
-      std::bind_front(ResizeBallastFile, store + "/ballast"));
+                                               uint64_t reserve_bytes,
+                                               uint64_t max_bytes) {
+  const auto make = [](Probe probe, uint64_t reserve, const std::string& dir) {
+    auto ledger = std::make_unique<SpaceLedger>(
+        std::move(probe), reserve,
+        std::bind_front(ResizeBallastFile, dir + "/ballast"));
+    ledger->ballast_path_ = dir + "/ballast";
+    return ledger;
+  };
   // A new store will be on the disk of its parent directory.
   const std::string parent = store.substr(0, store.rfind('/'));
   struct stat of_store = {};
+  const bool found = stat(store.c_str(), &of_store) == 0 ||
+                     stat(parent.c_str(), &of_store) == 0;
+  auto ledger =
+      make(WithSpaceLimit(ProbeOf(store), parent, of_store.st_dev, max_bytes),
+           reserve_bytes, store);
+  ledger->max_bytes_ = max_bytes;
   struct stat of_log = {};
   struct statvfs disk = {};
-  if ((stat(store.c_str(), &of_store) == 0 ||
-       stat(parent.c_str(), &of_store) == 0) &&
-      stat(log.c_str(), &of_log) == 0 && of_log.st_dev != of_store.st_dev &&
-      statvfs(log.c_str(), &disk) == 0) {
+  if (found && stat(log.c_str(), &of_log) == 0 &&
+      of_log.st_dev != of_store.st_dev && statvfs(log.c_str(), &disk) == 0) {
     // A disk for the WAL alone may be small.
-    ledger->log_ = std::make_unique<SpaceLedger>(
+    ledger->log_ = make(
         ProbeOf(log),
         std::min<uint64_t>(reserve_bytes, disk.f_blocks * disk.f_frsize / 8),
-        std::bind_front(ResizeBallastFile, log + "/ballast"));
+        log);
   }
   return ledger;
 }
@@ -108,15 +138,24 @@ uint64_t SpaceLedger::free_bytes() const {
 
 std::string SpaceLedger::Describe() const {
   const SpaceLedger& disk = log_ != nullptr && log_->full_ ? *log_ : *this;
+  if (disk.over_quota_) {
+    return absl::StrCat(
+        kDiskIsFull,
+        ": a disk quota is exceeded; only reads are accepted until the quota "
+        "has room. Raise it, and set storage.max_bytes a little below it");
+  }
   const int64_t line = disk.BytesOf(Line::kFull);
   const int64_t missing = line + disk.Eighth() - disk.Room();
   return absl::StrCat(
-      kDiskIsFull, ": ", disk.free_ >> 20, " MiB are free, ", line >> 20,
+      kDiskIsFull, ": ", disk.Granted() >> 20, " MiB are free, ", line >> 20,
       " MiB are kept in reserve; only reads and deletes are accepted until ",
       (std::max<int64_t>(missing, 0) >> 20) + 1, " MiB more are free",
       Above(Line::kFloor) > 0 ? ""
                               : "; deletes wait too, so remove other files "
-                                "or enlarge the disk");
+                                "or enlarge the disk",
+      disk.max_bytes_ == 0 ? ""
+                           : absl::StrCat("; storage.max_bytes is ",
+                                          disk.max_bytes_ >> 20, " MiB"));
 }
 
 int64_t SpaceLedger::Measure() {
@@ -131,34 +170,55 @@ bool SpaceLedger::Check() {
   for (SpaceLedger* disk : {log_.get(), this}) {
     if (disk == nullptr) continue;
     disk->Measure();
-    if (disk->resize_ballast_) {
-      const int64_t missing = disk->Sixteenth() - disk->resize_ballast_(0);
-      const bool fits = disk->Writable(Line::kLast) > disk->Sixteenth();
-      disk->ballast_ = disk->resize_ballast_(fits ? missing : 0);
-      disk->Measure();
-    }
+    if (disk->resize_ballast_) disk->RestoreBallast();
     const int64_t above = disk->Room() - disk->BytesOf(Line::kFull);
     full = full || above <= 0 || (disk->full_ && above < disk->Eighth());
+    if (!full) disk->over_quota_ = false;
     if (disk != this) disk->full_ = full;
   }
   return full_.exchange(full) != full;
+}
+
+void SpaceLedger::RestoreBallast() {
+  const int64_t missing = Sixteenth() - resize_ballast_(0);
+  const bool fits = free_ - unflushed_ - owed_ > 2 * Sixteenth();
+  ballast_ = resize_ballast_(fits && !has_waiters() ? missing : 0);
+  if (!fits || ballast_ >= Sixteenth()) denied_ = false;
+  Measure();
+  while (!ballast_path_.empty() && ballast_ > 0 &&
+         spare_inodes_ < kSpareInodes && Room() > BytesOf(Line::kFull) &&
+         CreateSpareInode(ballast_path_, spare_inodes_)) {
+    ++spare_inodes_;
+    Measure();
+  }
+}
+
+bool SpaceLedger::IsOutOfSpace(const absl::Status& status) {
+  if (!absl::IsResourceExhausted(status)) return false;
+  // RocksDB keeps only the text of a system error.
+  over_quota_ = absl::StrContains(status.message(), std::strerror(EDQUOT));
+  return true;
 }
 
 absl::Status SpaceLedger::Allocate(uint64_t bytes,
                                    absl::FunctionRef<absl::Status()> allocate) {
   constexpr int64_t kMetadataBytes = 16 << 10;
   absl::Status status = allocate();
-  while (absl::IsResourceExhausted(status) && ballast_ > 0) {
-    const int64_t size =
-        resize_ballast_(-static_cast<int64_t>(bytes) - kMetadataBytes);
-    if (ballast_.exchange(size) == size) break;
+  // Some file systems need much more than the write itself, so steps double.
+  for (int64_t step = static_cast<int64_t>(bytes) + kMetadataBytes;
+       IsOutOfSpace(status); step *= 2) {
+    const int64_t before = ballast_;
+    if (before > 0) ballast_ = resize_ballast_(-step);
+    if (!RemoveSpareInode(ballast_path_) && ballast_ >= before) break;
+    spare_inodes_ = 0;
+    if (ballast_ < before) denied_ = true;
     status = allocate();
   }
   return status;
 }
 
-void SpaceLedger::WaitUntil(absl::FunctionRef<bool()> done) {
-  if (done()) return;
+void SpaceLedger::RetryWhileFull(absl::FunctionRef<absl::Status()> write) {
+  if (!IsOutOfSpace(write())) return;
   // Nothing announces that another program has freed space.
   constexpr std::chrono::milliseconds kRetryAfter(100);
   const auto ended = [&] {
@@ -166,7 +226,7 @@ void SpaceLedger::WaitUntil(absl::FunctionRef<bool()> done) {
     return waits_ended_.wait_for(lock, kRetryAfter, [this] { return !waits_; });
   };
   ++waiters_;
-  while (!ended() && !done()) {
+  while (!ended() && IsOutOfSpace(write())) {
   }
   --waiters_;
 }

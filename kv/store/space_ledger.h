@@ -70,10 +70,12 @@ class SpaceLedger {
 
   SpaceLedger(Probe probe, uint64_t reserve_bytes,
               ResizeBallast resize_ballast = nullptr);
-  // For the store and the WAL in these directories.
+  // For the store and the WAL in these directories. Unless `max_bytes` is 0, it
+  // limits what the store's parent directory holds on the store's disk.
   static std::unique_ptr<SpaceLedger> Open(const std::string& store,
                                            const std::string& log,
-                                           uint64_t reserve_bytes);
+                                           uint64_t reserve_bytes,
+                                           uint64_t max_bytes = 0);
   static SpaceLedger* Unlimited();
   static std::optional<uint64_t> FreeBytes(const struct statvfs& disk);
 
@@ -100,6 +102,9 @@ class SpaceLedger {
   }
   // As of the last Check().
   bool full() const { return full_; }
+  bool over_quota() const {
+    return over_quota_ || (log_ != nullptr && log_->over_quota_);
+  }
   std::string Describe() const;
   bool known() const { return free_ != kUnknown; }
   uint64_t free_bytes() const;
@@ -130,12 +135,14 @@ class SpaceLedger {
   // ---- for writes that the server cannot do without ----
 
   // Calls `allocate`, and shrinks the ballast while it returns
-  // RESOURCE_EXHAUSTED.
+  // RESOURCE_EXHAUSTED. The disk may report free space that it does not grant,
+  // as under a quota, so none counts until the ballast is restored.
   absl::Status Allocate(uint64_t bytes,
                         absl::FunctionRef<absl::Status()> allocate);
-  // Calls `done` until it returns true, and counts no free space meanwhile.
-  // While waiting is off, as during a start or a stop, it calls it only once.
-  void WaitUntil(absl::FunctionRef<bool()> done);
+  // Repeats `write` while it returns RESOURCE_EXHAUSTED, and counts no free
+  // space meanwhile. During a start or a stop, waiting is off, and it calls
+  // `write` only once.
+  void RetryWhileFull(absl::FunctionRef<absl::Status()> write);
   void SetWaiting(bool waits);
   bool waits() const { return waits_; }
 
@@ -151,15 +158,24 @@ class SpaceLedger {
   int64_t Eighth() const { return reserve_ / 8; }
   int64_t Sixteenth() const { return Half() / 8; }
   int64_t BytesOf(Line line) const;
-  int64_t Free() const {
-    return (has_waiters() ? 0 : free_.load()) - unflushed_ - owed_;
+  int64_t Granted() const {
+    return has_waiters() || denied_ ? 0 : free_.load();
   }
+  int64_t Free() const { return Granted() - unflushed_ - owed_; }
   int64_t Room() const { return Free() + ballast_ + borrowed_; }
+  void RestoreBallast();
+  // Also notes whether a quota is the cause.
+  bool IsOutOfSpace(const absl::Status& status);
 
   const Probe probe_;
   const int64_t reserve_;
   const ResizeBallast resize_ballast_;
   std::unique_ptr<SpaceLedger> log_;
+  std::string ballast_path_;  // empty in simulations
+  uint64_t max_bytes_ = 0;
+  std::atomic<int> spare_inodes_{0};  // known to exist
+  std::atomic<bool> denied_{false};   // see Allocate()
+  std::atomic<bool> over_quota_{false};
   std::atomic<int64_t> free_{kUnknown};
   std::atomic<int64_t> ballast_{0};
   std::atomic<int64_t> unflushed_{0};

@@ -86,6 +86,7 @@ struct Settings {
   uint32_t value_cache_percent = 6;
   uint32_t storage_threads = 2;
   uint64_t disk_reserve_bytes = 256 << 20;
+  uint64_t storage_max_bytes = 0;
   // server:
   std::string bind = "auto";
   uint32_t loops = 0;

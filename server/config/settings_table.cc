@@ -180,6 +180,10 @@ std::vector<Setting> MakeTable() {
      "With less free disk space than this, the server rejects writes other than\n"
      "deletes and transfers leadership to other servers. 0: no reserve; the disk\n"
      "then never counts as full, and a start may have to wait for space."},
+    {"storage", "max_bytes", Number(&S::storage_max_bytes, Unit::kBytes, 0, 1024 * kTiB),
+     "Treat the disk as if it had this size and held only the data directory. It\n"
+     "must be at least twice disk_reserve_bytes, which it includes. Under a disk\n"
+     "quota, set it a little below the quota. 0: no limit."},
 
     {"server", "bind", HostSetting{&S::bind},
      "Local address to listen on when clients reach this server at a different\n"

@@ -18,6 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
 #include "kv/base/types.h"
+#include "kv/store/space_ledger.h"
 #include "server/base/durable_file.h"
 #include "server/base/first_level.h"
 #include "server/base/identity_file.h"
@@ -75,10 +76,10 @@ class DirectoryLock {
           absl::StrCat("the data directory ", dir, " is in use by ", Holder()));
     }
     const std::string pid = absl::StrCat(::getpid(), "\n");
-    if (::ftruncate(fd_, 0) != 0 || ::pwrite(fd_, pid.data(), pid.size(), 0) !=
-                                        static_cast<ssize_t>(pid.size())) {
-      return FileError("cannot write", path, errno);
-    }
+    // On a full disk, the file may stay empty.
+    const ssize_t written = ::pwrite(fd_, pid.data(), pid.size(), 0);
+    [[maybe_unused]] const int ignored =
+        ::ftruncate(fd_, written < 0 ? 0 : written);
     return absl::OkStatus();
   }
 
@@ -289,6 +290,11 @@ class PosixDataDirectory : public DataDirectory {
     return absl::StrCat(db_path(), "/", kDamage);
   }
 
+  // For the small files that a start cannot do without.
+  absl::Status WithBallast(absl::FunctionRef<absl::Status()> write) const {
+    return kv::SpaceLedger::Open(db_path(), db_path(), 0)->Allocate(0, write);
+  }
+
   // The log makes its first file with its first write; until then this one
   // tells it from a log that is gone, see CheckFilled().
   absl::Status MarkLog() const {
@@ -306,7 +312,9 @@ class PosixDataDirectory : public DataDirectory {
     writing_ = true;
     mutex_.Unlock();
     saved_.*field = value;
-    absl::Status s = WriteFileDurably(File(kIdentity), FormatIdentity(saved_));
+    absl::Status s = WithBallast([this] {
+      return WriteFileDurably(File(kIdentity), FormatIdentity(saved_));
+    });
     const absl::MutexLock lock(&mutex_);
     writing_ = false;
     return s;
@@ -352,7 +360,9 @@ class PosixDataDirectory : public DataDirectory {
       identity_.stored_as = StoredAs::kMixed;
       s = SaveInIdentity(&Identity::stored_as, StoredAs::kMixed);
     }
-    if (s.ok() && !keys_.empty()) s = ConvertSmallFiles(path_, keys_);
+    if (s.ok() && !keys_.empty()) {
+      s = WithBallast([this] { return ConvertSmallFiles(path_, keys_); });
+    }
     return s.ok() ? OpenContent() : s;
   }
 
@@ -601,8 +611,9 @@ absl::Status PosixDataDirectory::CheckPeer(raft::NodeId peer,
     level = level_;
   }
   wanted.emplace(peer, incarnation);
-  const absl::Status written =
-      WriteFileDurably(File(kPeers), FormatPeers(wanted, level));
+  const absl::Status written = WithBallast([&] {
+    return WriteFileDurably(File(kPeers), FormatPeers(wanted, level));
+  });
   absl::MutexLock lock(&mutex_);
   writing_ = false;
   if (written.ok()) peers_ = std::move(wanted);

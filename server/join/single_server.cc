@@ -150,6 +150,10 @@ absl::StatusOr<bool> AddressKeeper::Step() {
   const std::string now = self_.address.ToString();
   if (before == now || saved_.exchange(true)) return true;
   const absl::Status status = directory_->SaveAddress(now);
+  if (absl::IsResourceExhausted(status)) {
+    saved_ = false;  // the next step tries again
+    return true;
+  }
   if (!status.ok()) return WithExit(status, kExitDirectory);
   LogInfo(EventType::kMembership, "this server has moved from ", before, " to ",
           now);

@@ -22,7 +22,9 @@ ResourceMonitor::ResourceMonitor(Parts parts) : parts_(std::move(parts)) {
 void ResourceMonitor::LookAtDisk() {
   struct statvfs space = {};
   if (::statvfs(parts_.directory.c_str(), &space) != 0) return;
-  disk_total_bytes_ = uint64_t{space.f_blocks} * space.f_frsize;
+  const uint64_t size = uint64_t{space.f_blocks} * space.f_frsize;
+  const uint64_t limit = parts_.max_disk_bytes;
+  disk_total_bytes_ = limit > 0 && limit < size ? limit : size;
 }
 
 Resources ResourceMonitor::Read() const {

@@ -31,6 +31,7 @@ class ResourceMonitor {
     uint64_t memory_limit_bytes = 0;
     std::function<uint64_t()> disk_free_bytes;
     std::function<uint64_t()> data_bytes;
+    uint64_t max_disk_bytes = 0;  // 0: no limit
   };
 
   explicit ResourceMonitor(Parts parts);

@@ -22,6 +22,11 @@ constexpr uint64_t kLongestSpaceWaitNanos = 10'000'000'000;
 // By then a compaction has begun, if one can help.
 constexpr uint64_t kSecondsBeforeClosingSessions = 5;
 
+std::string NoSpaceYet(const kv::SpaceLedger& space) {
+  return absl::StrCat(kNoSpaceYet,
+                      space.over_quota() ? "; a disk quota is exceeded" : "");
+}
+
 }  // namespace
 
 bool WriteQueue::RefuseIfFull(Operation& write, Turn& turn) {
@@ -61,7 +66,8 @@ bool WriteQueue::HoldSpace(Operation& write, Turn& turn) {
   }
   KV739_PROBE(server_write_waits_for_disk_space);
   if (starved_bytes_ >= replica_.options.raft.max_uncommitted_bytes) {
-    replica_.Refuse(write, kv::Code::kOverloaded, kNoSpaceYet, turn);
+    replica_.Refuse(write, kv::Code::kOverloaded,
+                    NoSpaceYet(*replica_.loop->space), turn);
     return false;
   }
   // The rejection must reach the client while it still waits.
@@ -91,7 +97,8 @@ void WriteQueue::ReleaseStarved(bool all, Turn& turn) {
       write->most_bytes = 0;
       Request(std::move(*write));
     } else if (turn.now_nanos >= write->deadline_nanos) {
-      replica_.Refuse(*write, kv::Code::kOverloaded, kNoSpaceYet, turn);
+      replica_.Refuse(*write, kv::Code::kOverloaded,
+                      NoSpaceYet(*replica_.loop->space), turn);
     } else if (!RefuseIfFull(*write, turn)) {
       const GroupCredit::Verdict verdict =
           draining_ ? GroupCredit::Verdict::kAfterOthers

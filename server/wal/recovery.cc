@@ -43,13 +43,13 @@ std::optional<uint64_t> LaterWriteBehind(absl::string_view bytes,
 
 class Recovery {
  public:
-  Recovery(FileSystem* fs, const std::string& dir, bool direct,
-           uint64_t segment_bytes, const kv::Keyring& keys)
+  Recovery(FileSystem* fs, const std::string& dir, const WalOptions& options)
       : fs_(fs),
         dir_(dir),
-        direct_(direct),
-        segment_bytes_(segment_bytes),
-        keys_(keys) {}
+        direct_(options.direct),
+        segment_bytes_(options.segment_bytes),
+        keys_(options.keys),
+        space_(options.space) {}
 
   absl::StatusOr<RecoveredLog> Run();
 
@@ -72,6 +72,7 @@ class Recovery {
   const bool direct_;
   const uint64_t segment_bytes_;
   const kv::Keyring& keys_;
+  kv::SpaceLedger* const space_;
   RecoveredLog log_;
   std::vector<uint64_t> numbers_;        // of the files named as segments
   std::vector<uint64_t> previous_ends_;  // of log_.segments
@@ -316,7 +317,7 @@ absl::Status Recovery::WriteLastAgain() {
     absl::Status s = file.WriteAt(at, absl::string_view(piece.get(), size));
     if (!s.ok()) return s;
   }
-  return absl::OkStatus();
+  return file.Sync();
 }
 
 // A recycled spare still has the records of its former life.
@@ -333,8 +334,9 @@ bool Recovery::IsPendingSpare(const File& spare) const {
 // between a write and its sync. From here on it is relied upon.
 absl::Status Recovery::MakeDurable() {
   if (!log_.segments.empty()) {
-    if (absl::Status s = WriteLastAgain(); !s.ok()) return s;
-    if (absl::Status s = log_.segments.back()->file->Sync(); !s.ok()) return s;
+    // This needs space on a file system that copies on write.
+    absl::Status s = space_->Allocate(0, [this] { return WriteLastAgain(); });
+    if (!s.ok()) return s;
   }
   for (const std::string& path : spare_paths_) {
     absl::StatusOr<std::unique_ptr<File>> file = fs_->Open(path, direct_);
@@ -350,7 +352,8 @@ absl::Status Recovery::MakeDurable() {
     }
   }
   for (const std::string& path : doomed_) {
-    if (absl::Status s = fs_->Remove(path); !s.ok()) return s;
+    absl::Status s = space_->Allocate(0, [&] { return fs_->Remove(path); });
+    if (!s.ok()) return s;
   }
   return fs_->SyncDir(dir_);
 }
@@ -358,9 +361,8 @@ absl::Status Recovery::MakeDurable() {
 }  // namespace
 
 absl::StatusOr<RecoveredLog> RecoverLog(FileSystem* fs, const std::string& dir,
-                                        bool direct, uint64_t segment_bytes,
-                                        const kv::Keyring& keys) {
-  return Recovery(fs, dir, direct, segment_bytes, keys).Run();
+                                        const WalOptions& options) {
+  return Recovery(fs, dir, options).Run();
 }
 
 }  // namespace kv739::wal

@@ -11,10 +11,10 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
-#include "kv/store/encryption.h"
 #include "server/wal/file_system.h"
 #include "server/wal/log_index.h"
 #include "server/wal/segment.h"
+#include "server/wal/wal.h"
 
 namespace kv739::wal {
 
@@ -31,8 +31,7 @@ struct RecoveredLog {
 // segment counts as ended: the log goes on in a new one. Removes files that a
 // crash left unfinished.
 absl::StatusOr<RecoveredLog> RecoverLog(FileSystem* fs, const std::string& dir,
-                                        bool direct, uint64_t segment_bytes,
-                                        const kv::Keyring& keys = {});
+                                        const WalOptions& options);
 
 }  // namespace kv739::wal
 

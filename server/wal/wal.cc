@@ -41,8 +41,7 @@ absl::StatusOr<std::unique_ptr<Wal>> Wal::Open(FileSystem* fs,
     return absl::InvalidArgumentError(
         absl::StrCat("format_version is ", options.format_version));
   }
-  absl::StatusOr<RecoveredLog> recovered =
-      RecoverLog(fs, dir, options.direct, options.segment_bytes, options.keys);
+  absl::StatusOr<RecoveredLog> recovered = RecoverLog(fs, dir, options);
   if (!recovered.ok()) return recovered.status();
   if (recovered->log_id == 0) {
     recovered->log_id =
@@ -102,16 +101,19 @@ absl::Status WalImpl::Append(absl::Span<const GroupWrite> writes) {
   }
   skipped_ = placed_.size();
   counted_.entries = counted_.rewritten_bytes = 0;
-  absl::Status status = options_.keys.current ? EncodeAll<true>(writes)
-                                              : EncodeAll<false>(writes);
+  // A write that found no space is repeated unchanged.
+  absl::Status status = Flush();
+  if (status.ok()) {
+    status = options_.keys.current ? EncodeAll<true>(writes)
+                                   : EncodeAll<false>(writes);
+  }
   if (placed_.empty() && status.ok() && last_pending_ != 0 &&
       last_pending_ == last_number_) {
     // The newest segment is never freed, so a pending one needs a successor.
     status = BeginSegment(0);
-    if (status.ok()) status = Flush();
   }
+  if (status.ok()) status = Flush();
   if (awaits_space_) return status;
-  if (status.ok() && !placed_.empty()) status = Flush();
   if (!status.ok() && KV739_PLANTED(D1_failed_sync_tried_again)) {
     status = Flush();
   }
@@ -195,15 +197,12 @@ absl::Status WalImpl::Put(const Record& record) {
   const uint64_t length =
       record.payload.size() + (kEncrypts ? kv::kTagBytes : 0);
   const uint64_t size = RecordBytes(length);
-  if (active_ == nullptr || buffer_.end() + size > active_->size ||
-      LeavesReservedSegment()) {
+  if (active_ == nullptr || next_ != nullptr ||
+      buffer_.end() + size > active_->size || LeavesReservedSegment()) {
     // In order: the old segment's part is durable before the new one exists.
-    if (buffer_.unwritten() > 0) {
-      if (absl::Status s = Flush(); !s.ok()) return s;
-    }
+    if (absl::Status s = Flush(); !s.ok()) return s;
     if (absl::Status s = BeginSegment(size); !s.ok()) return s;
-  } else if (buffer_.unwritten() > 0 &&
-             buffer_.unwritten() + size > kMaxWriteBytes) {
+  } else if (buffer_.unwritten() + size > kMaxWriteBytes) {
     if (absl::Status s = Flush(); !s.ok()) return s;
   }
   const uint64_t offset = buffer_.end();
@@ -223,12 +222,19 @@ absl::Status WalImpl::Put(const Record& record) {
   return absl::OkStatus();
 }
 
-// Makes durable what was encoded.
+// Makes durable what was encoded. After a failed sync, the kernel may count the
+// pages as written, so every attempt writes all of them again. The buffer keeps
+// its ciphertext, so nothing is encrypted twice.
 absl::Status WalImpl::Flush() {
+  if (buffer_.unwritten() == 0) return absl::OkStatus();
   const absl::string_view blocks = buffer_.Blocks();
   File& file = *active_->file;
-  absl::Status s = file.WriteAt(buffer_.write_offset(), blocks);
-  if (s.ok() && !file.sync_on_write()) s = file.Sync();
+  absl::Status s = options_.space->Allocate(blocks.size(), [&] {
+    absl::Status written = file.WriteAt(buffer_.write_offset(), blocks);
+    if (written.ok() && !file.sync_on_write()) written = file.Sync();
+    return written;
+  });
+  awaits_space_ = absl::IsResourceExhausted(s);
   if (!s.ok()) return s;
   ++counted_.syncs;
   ++segment_writes_;
@@ -263,13 +269,21 @@ absl::Status WalImpl::BeginSegment(uint64_t record_bytes) {
   if (last_number_ >= std::numeric_limits<uint32_t>::max()) {
     return absl::InternalError("segment numbers are used up");
   }
-  auto segment = std::make_shared<Segment>();
-  segment->number = last_number_ + 1;
-  segment->path = Path(SegmentName(segment->number));
-  absl::StatusOr<std::string> spare = SpareFor(record_bytes, segment.get());
-  awaits_space_ = absl::IsResourceExhausted(spare.status());
-  if (!spare.ok()) return spare.status();
-  absl::Status s = fs_->Rename(*spare, segment->path);
+  if (next_ == nullptr) {
+    auto made = std::make_shared<Segment>();
+    absl::StatusOr<std::string> spare = SpareFor(record_bytes, made.get());
+    awaits_space_ = absl::IsResourceExhausted(spare.status());
+    if (!spare.ok()) return spare.status();
+    next_ = std::move(made);
+    next_file_ = *std::move(spare);
+  }
+  next_->number = last_number_ + 1;
+  next_->path = Path(SegmentName(next_->number));
+  absl::Status s = options_.space->Allocate(
+      0, [&] { return fs_->Rename(next_file_, next_->path); });
+  awaits_space_ = absl::IsResourceExhausted(s);
+  if (awaits_space_) return s;
+  std::shared_ptr<Segment> segment = std::exchange(next_, nullptr);
   if (s.ok() && !KV739_PLANTED(D3_directory_not_synced)) {
     s = fs_->SyncDir(dir_);
   }
@@ -343,8 +357,11 @@ absl::StatusOr<std::string> WalImpl::SpareFor(uint64_t record_bytes,
     segment->reserved = !reserved_spare_.empty();
     if (segment->reserved) return std::exchange(reserved_spare_, {});
   }
-  const std::string path = NewFillingPath();
-  const auto create = [&] { return fs_->CreateFilled(path, size); };
+  std::string path;
+  // A full disk may also fail to remove the file of an earlier attempt.
+  const auto create = [&] {
+    return fs_->CreateFilled(path = NewFillingPath(), size);
+  };
   options_.space->Measure();
   absl::Status s =
       IsSurplus(size) ? create() : absl::ResourceExhaustedError("");

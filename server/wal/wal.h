@@ -10,7 +10,8 @@
 // Durability: what Append() returned OK for survives a crash of the process
 // and of the machine. A failed write or sync is final: the Wal refuses
 // everything from then on, because after a failed sync nobody can say what is
-// on the disk (known as the fsync failure problem).
+// on the disk (known as the fsync failure problem). Only a lack of space is
+// not: the same bytes are then written again, and synced again.
 #ifndef KV739_SERVER_WAL_WAL_H_
 #define KV739_SERVER_WAL_WAL_H_
 
@@ -134,8 +135,8 @@ class Wal {
   // INVALID_ARGUMENT, and nothing is written, when entries do not fit what is
   // stored. Any other error is final, see above, unless awaits_space().
   virtual absl::Status Append(absl::Span<const GroupWrite> writes) = 0;
-  // The last Append() found no space for a segment. The next one must have the
-  // same writes, and goes on where that one stopped.
+  // The last Append() found no disk space. The next one must have the same
+  // writes, and goes on where that one stopped.
   virtual bool awaits_space() const = 0;
   // What fits the allocated segments, apart from a rest for votes. Any thread.
   virtual int64_t unused_bytes() const = 0;

@@ -95,7 +95,7 @@ class WalImpl : public Wal {
 
   // Maintain, in steps. Background thread.
   absl::Status FreeDeadSegments();
-  absl::Status Dispose(std::shared_ptr<Segment> segment);
+  absl::Status Dispose(Sealed dead);
   bool HasSpareToRemove() const;  // under mu_
   absl::Status RemoveExtraSpare();
   bool LacksSpare() const;  // under mu_
@@ -124,12 +124,14 @@ class WalImpl : public Wal {
   // ---- of the writer ----
   WriteBuffer buffer_;
   std::shared_ptr<Segment> active_;  // null until the first append
-  bool active_listed_ = false;       // is the last of segments_
-  uint64_t last_number_;             // of the newest segment
-  uint64_t last_end_;                // where the log ends in it
-  uint64_t write_start_ = 0;         // offset at which the next write begins
-  uint64_t segment_writes_ = 0;      // to the active segment
-  std::vector<Location> placed_;     // of the records of this Append, in order
+  std::shared_ptr<Segment> next_;    // has a file that is yet to be renamed
+  std::string next_file_;
+  bool active_listed_ = false;    // is the last of segments_
+  uint64_t last_number_;          // of the newest segment
+  uint64_t last_end_;             // where the log ends in it
+  uint64_t write_start_ = 0;      // offset at which the next write begins
+  uint64_t segment_writes_ = 0;   // to the active segment
+  std::vector<Location> placed_;  // of the records of this Append, in order
   std::vector<CompactionPlan> compactions_;  // one per write
   std::vector<raft::Index> commit_limits_;   // one per write
   std::vector<Rewrite> rewrites_;            // of this Append

@@ -27,14 +27,15 @@ absl::Status WalImpl::Maintain() {
     std::lock_guard lock(mu_);
     if (!failure_.ok()) return failure_;
   }
-  if (absl::Status s = FreeDeadSegments(); !s.ok()) return Fail(s);
-  if (absl::Status s = RemoveExtraSpare(); !s.ok()) return Fail(s);
+  const auto fail_unless_full = [this](const absl::Status& s) {
+    return s.ok() || absl::IsResourceExhausted(s) ? s : Fail(s);
+  };
+  if (absl::Status s = FreeDeadSegments(); !s.ok()) return fail_unless_full(s);
+  if (absl::Status s = RemoveExtraSpare(); !s.ok()) return fail_unless_full(s);
   // A damaged live record does not stop the log: it is safe where it is, as
   // far as it can be. The caller decides.
   if (absl::Status s = NoteLiveRecords(); !s.ok()) return s;
-  absl::Status s = FillSpares();
-  if (!s.ok() && !absl::IsResourceExhausted(s)) return Fail(s);
-  return s;
+  return fail_unless_full(FillSpares());
 }
 
 bool WalImpl::wants_maintenance() const {
@@ -79,7 +80,10 @@ absl::Status WalImpl::RemoveExtraSpare() {
       spares_.pop_back();
     }
   }
-  return fs_->Remove(spare);
+  absl::Status s = fs_->Remove(spare);
+  std::lock_guard lock(mu_);
+  if (!s.ok()) spares_.push_back(std::move(spare));
+  return s;
 }
 
 bool WalImpl::IsConverting() const {
@@ -118,24 +122,24 @@ bool WalImpl::FrontIsToBeEmptied() const {
 
 absl::Status WalImpl::FreeDeadSegments() {
   while (true) {
-    std::shared_ptr<Segment> segment;
+    Sealed dead;
     {
       std::lock_guard lock(mu_);
       if (!FrontIsDead()) return absl::OkStatus();
-      segment = std::move(segments_.front().segment);
+      dead = std::move(segments_.front());
       segments_.pop_front();
-      index_.ForgetSegment(segment->number);
+      index_.ForgetSegment(dead.segment->number);
       filling_blocked_ = false;
     }
-    if (absl::Status s = Dispose(std::move(segment)); !s.ok()) return s;
+    if (absl::Status s = Dispose(std::move(dead)); !s.ok()) return s;
   }
 }
 
 // Recycles the file, or removes it when it is not needed or somebody still
 // reads in it. Durable on return, so that an older segment never outlives a
-// younger one.
-absl::Status WalImpl::Dispose(std::shared_ptr<Segment> segment) {
-  const std::string path = segment->path;
+// younger one. If the disk is too full even for that, the segment stays first.
+absl::Status WalImpl::Dispose(Sealed dead) {
+  std::shared_ptr<Segment>& segment = dead.segment;
   std::string spare;
   // Nobody can come by this segment any more, so a count of one stays.
   if (segment.use_count() == 1 && segment->size == options_.segment_bytes &&
@@ -145,10 +149,15 @@ absl::Status WalImpl::Dispose(std::shared_ptr<Segment> segment) {
       spare = Path(SpareName(next_file_id_++));
     }
   }
+  absl::Status s = spare.empty() ? fs_->Remove(segment->path)
+                                 : fs_->Rename(segment->path, spare);
+  if (!s.ok()) {
+    std::lock_guard lock(mu_);
+    segments_.push_front(std::move(dead));
+    return s;
+  }
   segment.reset();  // closes it, unless it is read
-  absl::Status s = spare.empty() ? fs_->Remove(path) : fs_->Rename(path, spare);
-  if (s.ok()) s = fs_->SyncDir(dir_);
-  if (!s.ok()) return s;
+  if (s = fs_->SyncDir(dir_); !s.ok()) return Fail(s);
   std::lock_guard lock(mu_);
   if (spare.empty()) {
     ++stats_.removed_segments;
@@ -195,10 +204,10 @@ absl::Status WalImpl::FillSpares() {
     std::lock_guard lock(mu_);
     spare = Path(SpareName(next_file_id_++));
   }
-  if (s = fs_->Rename(filling_path_, spare); !s.ok()) return s;
+  s = fs_->Rename(filling_path_, spare);
   std::lock_guard lock(mu_);
-  spares_.push_back(std::move(spare));
-  return absl::OkStatus();
+  spares_.push_back(s.ok() ? spare : filling_path_);  // either name will do
+  return s;
 }
 
 absl::Status WalImpl::ReserveSpare() {

@@ -167,11 +167,11 @@ absl::Status WalThreadImpl::AppendAll(std::vector<WalTask>& tasks) {
   absl::Status status;
   const auto append = [&] {
     status = wal_->Append(writes_);
-    return !wal_->awaits_space();
+    return wal_->awaits_space() ? status : absl::OkStatus();
   };
   if (!writes_.empty()) {
     const auto begin = std::chrono::steady_clock::now();
-    space_->WaitUntil(append);
+    space_->RetryWhileFull(append);
     observation.seconds =
         std::chrono::duration<double>(std::chrono::steady_clock::now() - begin)
             .count();
@@ -180,7 +180,7 @@ absl::Status WalThreadImpl::AppendAll(std::vector<WalTask>& tasks) {
       if (wal_->wants_maintenance()) AskForMaintenance();
     }
   } else if (trimming_ && wal_->wants_append()) {
-    space_->WaitUntil(append);
+    space_->RetryWhileFull(append);
     if (status.ok() && wal_->wants_maintenance()) AskForMaintenance();
   }
   queued_bytes_.fetch_sub(payload_bytes, std::memory_order_relaxed);
@@ -207,9 +207,11 @@ void WalThreadImpl::AskForRewrites() {
 }
 
 void WalThreadImpl::SetTrimming(bool trimming) {
-  // A conversion may have stopped for lack of space, so it is always resumed.
-  if (trimming_.exchange(trimming) == trimming && !wal_->stats().converting)
+  // Maintenance may have stopped for lack of space, so it is always resumed.
+  if (trimming_.exchange(trimming) == trimming && !wal_->stats().converting &&
+      !wal_->wants_maintenance()) {
     return;
+  }
   wal_->SetTrimming(trimming);
   if (trimming) AskForMaintenance();
 }

@@ -50,7 +50,8 @@ set_tests_properties(grow_and_shrink grow_despite_restarts PROPERTIES LABELS "fa
 
 add_test(NAME soak COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak/soak.py --build ${PROJECT_BINARY_DIR})
 add_test(NAME full_disks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak/full_disks.py --build ${PROJECT_BINARY_DIR})
-set_tests_properties(soak full_disks PROPERTIES LABELS "fault;long" TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
+add_test(NAME file_systems COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/soak/file_systems.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(soak full_disks file_systems PROPERTIES LABELS "fault;long" TIMEOUT 3000 SKIP_RETURN_CODE 77 ENVIRONMENT
   "PYTHONDONTWRITEBYTECODE=1;PYTHONPATH=${PROJECT_SOURCE_DIR}/client/python;LD_LIBRARY_PATH=${PROJECT_BINARY_DIR}/client")
 
 add_subdirectory(model)

@@ -57,9 +57,12 @@ SimServer::SimServer(World* world, int index, kv::Address address, bool later)
 // Faults that the file system asks for.
 void SimServer::WatchDisk() {
   const Profile& p = world_->profile();
-  if (!p.has(Fault::kReadError) && !p.has(Fault::kSyncFailure)) return;
+  if (!p.has(Fault::kReadError) && !p.has(Fault::kSyncFailure) &&
+      !p.has(Fault::kTightDisks)) {
+    return;
+  }
   disk_->files.SetFaults([this](const wal::DiskCall& call) {
-    wal::DiskFault fault;
+    wal::DiskFault fault = space().Denial(call.op);
     if (call.op == wal::DiskOp::kRead) {
       if (world_->now() < unreadable_until_)
         fault.kind = wal::DiskFault::kError;
@@ -68,7 +71,8 @@ void SimServer::WatchDisk() {
     const bool syncs =
         call.op == wal::DiskOp::kSync ||
         (call.op == wal::DiskOp::kWrite && world_->profile().direct);
-    if (!syncs || !sync_fails_) return fault;
+    if (syncs && fault.error != 0) fault.kind = wal::DiskFault::kSyncFails;
+    if (!syncs || !sync_fails_ || fault.error != 0) return fault;
     sync_fails_ = false;
     fault.kind = wal::DiskFault::kSyncFails;
     fault.survives = [this] { return world_->random().Chance(1, 2); };
@@ -447,9 +451,8 @@ void SimServer::FillDisk(uint64_t nanos, bool really) {
   Note("disk is full", nanos / kMillisecond, really ? 1 : 0);
   full_ = true;
   if (really) {
-    const bool copies = world_->random().Chance(1, 2);
-    disk_->files.SetCapacity(1, copies);
-    injected_ = injected_ || copies;
+    disk_->files.SetCapacity(1,
+                             /*copy_on_write=*/world_->random().Chance(1, 2));
   }
   world_->queue().Add(world_->now() + nanos, [this, disk = disk_.get()] {
     if (disk != disk_.get()) return;

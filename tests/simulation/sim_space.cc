@@ -181,12 +181,33 @@ void SimSpace::LeaveFree(uint64_t left) {
   LimitFiles();
 }
 
+void SimSpace::Deny(int error, uint64_t percent, uint64_t seed) {
+  error_ = error;
+  percent_ = percent;
+  random_ = sim::SimRandom(seed);
+}
+
+wal::DiskFault SimSpace::Denial(wal::DiskOp op) {
+  using enum wal::DiskOp;
+  wal::DiskFault fault;
+  // A failed sync of the directory restarts the server, as other errors do.
+  if (op == kRead || op == kSyncDir || !random_.Chance(percent_, 100)) {
+    return fault;
+  }
+  denied_ = true;
+  fault.error = error_;
+  fault.kind = wal::DiskFault::kError;
+  fault.survives = [this] { return random_.Chance(1, 2); };
+  return fault;
+}
+
 void SimSpace::LimitFiles() {
   if (limited()) files_->SetCapacity(files_->UsedBytes() + Free());
 }
 
 bool SimSpace::Take(uint64_t bytes, uint64_t* account) {
-  if (bytes > Free()) {
+  if (bytes > Free() ||
+      (bytes > 0 && Denial(wal::DiskOp::kCreate).error != 0)) {
     NoteFailure();
     return false;
   }

@@ -15,6 +15,7 @@
 #include "server/os/reclaim_policy.h"
 #include "tests/simulation/world_queue.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/sim_random.h"
 
 namespace kv739::world {
 
@@ -44,6 +45,14 @@ class SimSpace {
   void EnlargeTo(uint64_t capacity);
   // The other program takes all but `left`, or gives back what it can.
   void LeaveFree(uint64_t left);
+  // From now on, this share of all writes fails with `error`, ENOSPC or EDQUOT,
+  // whatever the disk reports as free.
+  void Deny(int error, uint64_t percent, uint64_t seed);
+  // Draws the fate of one call. A failed write or sync may have any part of its
+  // effect.
+  wal::DiskFault Denial(wal::DiskOp op);
+  // It denies writes, or has lost its ballast to them.
+  bool denies() const { return percent_ > 0 || (denied_ && !has_ballast()); }
   // Tells the WAL's file system what it may use.
   void LimitFiles();
 
@@ -68,6 +77,10 @@ class SimSpace {
   uint64_t ballast_ = 0;
   uint64_t other_ = 0;
   uint64_t failures_ = 0;
+  int error_ = 0;
+  uint64_t percent_ = 0;
+  bool denied_ = false;  // ever
+  sim::SimRandom random_{0};
 };
 
 }  // namespace kv739::world

@@ -1,6 +1,7 @@
 #include "tests/simulation/world_tight_disks.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <functional>
 #include <map>
 #include <set>
@@ -23,7 +24,8 @@ class TightDisks : public Workload {
   TightDisks(World* world, uint64_t seed)
       : Workload(world, seed, "P45"),
         has_other_program_(random_.Chance(1, 2)),
-        value_bytes_(uint64_t{16 << 10} << random_.Below(4)) {}
+        value_bytes_(uint64_t{16 << 10} << random_.Below(4)),
+        denies_writes_(sim::SimRandom(~seed).Chance(2, 3)) {}
 
   void Start() override {
     running_ = 0;
@@ -41,6 +43,7 @@ class TightDisks : public Workload {
     if (!std::exchange(recovering_, true)) {
       for (const auto& server : world_->servers()) {
         server->space().LeaveFree(UINT64_MAX);
+        server->space().Deny(0, 0, 0);
       }
       for (int n = 0; n < kKeys; n += 2) undeleted_.insert(n);
       for (int n = 0; n < kKeys; n += 2) DeleteForGood(n);
@@ -127,7 +130,14 @@ class TightDisks : public Workload {
                               : random_.Below(kTightReserveBytes);
     world_->journal().Note("another program leaves", left >> 10, all ? 1 : 0);
     for (const auto& server : world_->servers()) {
-      if (all || random_.Chance(1, 4)) server->space().LeaveFree(left);
+      if (!all && !random_.Chance(1, 4)) continue;
+      server->space().LeaveFree(left);
+      if (!denies_writes_) continue;
+      constexpr uint64_t kPercents[] = {0, 0, 5, 50, 100};
+      const int error = random_.Chance(1, 2) ? ENOSPC : EDQUOT;
+      const uint64_t percent = kPercents[random_.Below(std::size(kPercents))];
+      world_->journal().Note("a disk denies writes", server->index(), percent);
+      server->space().Deny(error, percent, random_.Next());
     }
     After(random_.Between(500, 12'000) * kMillisecond, [this] { Occupy(); });
   }
@@ -170,15 +180,23 @@ class TightDisks : public Workload {
     // How far each log is durable, and whether its disk is full.
     std::vector<std::pair<raft::Index, bool>> ends;
     raft::Index last;
-    ForEachReplica(GroupOfReads(),
-                   [&](SimServer& server, const server::Replica& replica) {
-                     last = std::max(last, replica.core().last_index());
-                     ends.emplace_back(replica.core().Status().durable,
-                                       server.space().ledger()->full());
-                   });
+    ForEachReplica(
+        GroupOfReads(), [&](SimServer& server, const server::Replica& replica) {
+          last = std::max(last, replica.core().last_index());
+          ends.emplace_back(
+              replica.core().Status().durable,
+              server.space().ledger()->full() && !server.space().denies());
+        });
     const auto lagging = std::ranges::count_if(
         ends, [&](const auto& end) { return end.second && end.first < last; });
-    return 2 * lagging >= std::ssize(ends);
+    const auto map = world_->NewestMap();
+    const kv::GroupInfo* group = map ? map->FindGroup(GroupOfReads()) : nullptr;
+    const auto denying =
+        std::ranges::count_if(world_->servers(), [&](const auto& server) {
+          return server->space().denies() && group != nullptr &&
+                 group->Concerns(server->id());
+        });
+    return 2 * (lagging + denying) >= std::ssize(ends);
   }
 
   void Watch() {
@@ -240,6 +258,7 @@ class TightDisks : public Workload {
 
   const bool has_other_program_;
   const uint64_t value_bytes_;
+  const bool denies_writes_;  // while the other program runs
   uint64_t pending_ = 0;
   uint64_t read_at_ = 0;
   bool recovering_ = false;

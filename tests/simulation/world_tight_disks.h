@@ -1,6 +1,7 @@
 // Disks of unequal capacities (sim_space.h), which large values fill. Clients
 // go on renewing and deleting them. In half of the worlds, another program
-// takes and returns any amount of space, also across restarts.
+// takes and returns any amount of space, also across restarts. In two thirds of
+// those, disks also fail any write or sync with ENOSPC or EDQUOT.
 //
 //   P45 a. no server fails for lack of space (P10 reports that)
 //       b. without the other program, no allocation fails

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
@@ -67,7 +68,13 @@ class FakeFileSystem::Call {
   bool done() const { return outcome_ == Outcome::kDone; }
   const DiskFault& fault() const { return fault_; }
   absl::Status Result() const {
-    return done() ? absl::OkStatus() : Injected(outcome_);
+    return done() ? absl::OkStatus() : Failure(outcome_);
+  }
+  absl::Status Failure(Outcome outcome = Outcome::kFail) const {
+    if (fault_.error == 0 || outcome != Outcome::kFail)
+      return Injected(outcome);
+    return absl::ResourceExhaustedError(
+        absl::StrCat(call_.path, ": ", std::strerror(fault_.error)));
   }
   absl::Status NoSpace() const {
     return absl::ResourceExhaustedError(
@@ -118,7 +125,7 @@ class FakeFile : public File {
     FakeFileSystem::Write(*target, offset, data);
     if (fault.kind == DiskFault::kSyncFails && direct_) {
       FakeFileSystem::FailSync(*target, fault);
-      return FakeFileSystem::Injected(FakeFileSystem::Outcome::kFail);
+      return call.Failure();
     }
     if (!call.done()) return call.Result();
     if (direct_) {
@@ -152,7 +159,7 @@ class FakeFile : public File {
     std::lock_guard lock(fs_->mu_);
     if (call.fault().kind == DiskFault::kSyncFails) {
       FakeFileSystem::FailSync(*inode_, call.fault());
-      return FakeFileSystem::Injected(FakeFileSystem::Outcome::kFail);
+      return call.Failure();
     }
     if (!call.done()) return call.Result();
     FakeFileSystem::SyncInode(*inode_);
@@ -305,7 +312,7 @@ absl::Status FakeFileSystem::SyncDir(const std::string& dir) {
   Call call(this, {DiskOp::kSyncDir, dir});
   if (!call.status().ok()) return call.status();
   if (call.fault().kind == DiskFault::kSyncFails) {
-    return Injected(Outcome::kFail);
+    return call.Failure();
   }
   if (!call.done()) return call.Result();
   std::lock_guard lock(mu_);

@@ -66,6 +66,8 @@ struct DiskFault {
   std::string path;
   uint64_t offset = 0;             // a multiple of kSectorBytes
   std::function<bool()> survives;  // none: nothing does
+  // ENOSPC or EDQUOT: the cause of kError or kSyncFails. 0: a broken disk.
+  int error = 0;
 };
 
 class FakeFileSystem : public FileSystem {

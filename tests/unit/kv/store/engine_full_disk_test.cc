@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <filesystem>
+#include <fstream>
 #include <future>
 #include <random>
 #include <string>
@@ -82,6 +83,31 @@ TEST(EngineFullDisk, OpensOnItsBallastAgainAndAgain) {
     EXPECT_TRUE((*engine)->Get("a9", &value).value());
     ASSERT_TRUE(disk->FillUpTo(0).ok());
   }
+}
+
+TEST(EngineFullDisk, ALimitCountsEachFileOfTheDataDirectoryOnce) {
+  namespace fs = std::filesystem;
+  const absl::Status world = EnterWorldOnce();
+  if (!world.ok()) GTEST_SKIP() << world.message();
+  const auto disk = test::SmallDisk::Mount(64 << 20).value();
+  const std::string data = disk->path() + "/data";
+  fs::create_directories(data + "/db");
+  fs::create_directory(disk->path() + "/elsewhere");
+  fs::create_directory_symlink("../elsewhere", data + "/wal");
+  fs::create_directory_symlink("..", data + "/db/loop");
+  for (const char* name : {"/db/table", "/wal/segment", "/../foreign"}) {
+    std::ofstream(data + name) << std::string(4 << 20, 'x');
+  }
+  fs::create_hard_link(data + "/db/table", data + "/db/link");
+  const auto free_mib = [&](uint64_t max_mib) {
+    const auto space =
+        SpaceLedger::Open(data + "/db", data + "/wal", 0, max_mib << 20);
+    return (space->Measure() + (1 << 19)) >> 20;
+  };
+  EXPECT_EQ(free_mib(20), 12);
+  EXPECT_EQ(free_mib(5), 0);
+  EXPECT_EQ(free_mib(1000), 52);
+  EXPECT_EQ(free_mib(0), 52);
 }
 
 // A buffered store whose 32 MiB of incompressible values are in 64 slots.

@@ -7,7 +7,9 @@
 #include <rocksdb/file_system.h>
 
 #include <atomic>
+#include <cerrno>
 #include <cstdint>
+#include <cstring>
 #include <functional>
 #include <limits>
 #include <memory>
@@ -43,6 +45,10 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
     for_good_ = for_good;
     changes_left_ = after;
   }
+  // The append that comes after so many others writes half of its data, and
+  // then exceeds a quota.
+  void CutAppend(int64_t after) { appends_left_ = after; }
+  bool append_was_cut() const { return appends_left_ < 0; }
   void Die() { FailChange(0, true); }
   // While none has failed.
   int64_t changes() const { return kNever - changes_left_; }
@@ -121,8 +127,23 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
     Status Append(const rocksdb::Slice& data, const rocksdb::IOOptions& options,
                   rocksdb::IODebugContext* debug) override {
       Status status = files_->Change();
-      return status.ok() ? target()->Append(data, options, debug) : status;
+      if (!status.ok()) return status;
+      if (files_->appends_left_.fetch_sub(1) != 0) {
+        return target()->Append(data, options, debug);
+      }
+      status = target()->Append({data.data(), data.size() / 2}, options, debug);
+      return status.ok() ? Status::IOError("planted", std::strerror(EDQUOT))
+                         : status;
     }
+    Status PositionedAppend(const rocksdb::Slice& data, uint64_t offset,
+                            const rocksdb::IOOptions& options,
+                            rocksdb::IODebugContext* debug) override {
+      Status status = files_->Change();
+      return status.ok()
+                 ? target()->PositionedAppend(data, offset, options, debug)
+                 : status;
+    }
+    using FSWritableFileOwnerWrapper::PositionedAppend;
     Status Append(const rocksdb::Slice& data, const rocksdb::IOOptions& options,
                   const rocksdb::DataVerificationInfo& /*verification*/,
                   rocksdb::IODebugContext* debug) override {
@@ -164,6 +185,7 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
   std::atomic<int64_t> reads_left_{kNever};
   std::atomic<bool> reads_fail_for_good_{false};
   std::atomic<int64_t> changes_left_{kNever};
+  std::atomic<int64_t> appends_left_{kNever};
   std::atomic<bool> for_good_{false};
   Status error_;
 };

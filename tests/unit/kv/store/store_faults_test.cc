@@ -255,6 +255,34 @@ TEST(StoreFaults, ACompactionWithoutRoomStopsNothing) {
   }
 }
 
+TEST(StoreFaults, AnAppendThatExceedsAQuotaWaitsAndIsCompleted) {
+  constexpr int kWrites = 3;
+  for (int64_t append = 0;; ++append) {
+    SCOPED_TRACE(append);
+    SpaceLedger space([] { return uint64_t{1} << 40; }, 0);
+    EngineOptions options = SmallEngine();
+    options.space = &space;
+    Store store;
+    ASSERT_TRUE(store.Open(std::make_shared<FaultyFiles>(), options).ok());
+    space.SetWaiting(true);
+    store.files()->CutAppend(append);
+    for (int i = 1; i <= kWrites; ++i) {
+      ASSERT_TRUE(PutAndFlush(store.get(), 2 * i).ok());
+    }
+    if (!store.files()->append_was_cut()) {
+      EXPECT_GE(append, 2 * kWrites);  // a table and the manifest
+      break;
+    }
+    EXPECT_TRUE(space.over_quota());
+    store.Die();
+    ASSERT_TRUE(store.Open().ok());
+    for (int i = 1; i <= kWrites; ++i) {
+      std::string value;
+      EXPECT_TRUE(store->Get(absl::StrCat("k", 2 * i), &value).value());
+    }
+  }
+}
+
 TEST(StoreFaults, AQuotaThatIsUsedUpIsAFullDisk) {
   Store store;
   ASSERT_TRUE(store.Open().ok());

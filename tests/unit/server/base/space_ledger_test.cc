@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <thread>
 
 #include "server/membership/node_conditions.h"
@@ -97,10 +99,41 @@ TEST_F(SpaceLedgerTest, TheBallastGivesWhatAnAllocationNeedsAndComesBack) {
   EXPECT_EQ(ballast_, 16 * kMiB);
 }
 
+TEST(SpaceLedgerQuota, NoSpaceCountsUntilTheBallastIsRestored) {
+  constexpr int64_t kMiB = 1 << 20;
+  int64_t quota_left = 16 * kMiB;
+  int64_t ballast = 0;
+  kv::SpaceLedger ledger([] { return 5000 * kMiB; }, 256 * kMiB,
+                         [&](int64_t bytes) {
+                           bytes = std::clamp(bytes, -ballast, quota_left);
+                           quota_left -= bytes;
+                           return ballast += bytes;
+                         });
+  ledger.Check();
+  const auto write = [&] {
+    if (quota_left < kMiB) {
+      return absl::ResourceExhaustedError(std::strerror(EDQUOT));
+    }
+    quota_left -= kMiB;
+    return absl::OkStatus();
+  };
+  EXPECT_TRUE(ledger.Allocate(kMiB, write).ok());
+  ledger.Check();
+  EXPECT_LT(ledger.Credit(), 0);
+  EXPECT_TRUE(ledger.full());
+  EXPECT_TRUE(ledger.Describe().starts_with("the disk is full: a disk quota"));
+  quota_left += 2 * kMiB;
+  ledger.Check();
+  EXPECT_FALSE(ledger.full());
+  EXPECT_FALSE(ledger.over_quota());
+}
+
 TEST_F(SpaceLedgerTest, AWaitingWriteLeavesNoRoomAndEndsAtAStop) {
   SetRoom(1000);
   ledger_.SetWaiting(true);
-  std::thread writer([this] { ledger_.WaitUntil([] { return false; }); });
+  std::thread writer([this] {
+    ledger_.RetryWhileFull([] { return absl::ResourceExhaustedError("full"); });
+  });
   while (!ledger_.has_waiters()) std::this_thread::yield();
   EXPECT_TRUE(SetRoom(1000));
   ledger_.SetWaiting(false);

@@ -1,8 +1,11 @@
 // The write-ahead log without accidents, and its refusals.
 #include "server/wal/wal.h"
 
+#include <algorithm>
+#include <cerrno>
 #include <memory>
 #include <optional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +15,7 @@
 #include "gtest/gtest.h"
 #include "server/wal/replay.h"
 #include "tests/support/fake_file_system.h"
+#include "tests/support/test_keys.h"
 #include "tests/support/wal_model.h"
 
 namespace kv739::wal {
@@ -372,6 +376,76 @@ TEST(Wal, AnyFailedOperationIsFinalOrHarmless) {
     EXPECT_TRUE(*found == state || *found == maybe) << n;
     ASSERT_LT(n, 1000u);
   }
+}
+
+// Fails one in four operations for lack of space. A failed sync loses sectors
+// and marks them clean, so a sync that is only repeated would lose entries.
+void DenyAtRandom(FakeFileSystem* fs, bool direct, std::mt19937_64* random) {
+  fs->SetFaults([=](const DiskCall& call) {
+    DiskFault fault;
+    if (call.op == DiskOp::kRead || call.op == DiskOp::kSyncDir ||
+        (*random)() % 4 != 0) {
+      return fault;
+    }
+    const bool syncs =
+        call.op == DiskOp::kSync || (call.op == DiskOp::kWrite && direct);
+    fault.kind = syncs ? DiskFault::kSyncFails : DiskFault::kError;
+    fault.error = (*random)() % 2 == 0 ? ENOSPC : EDQUOT;
+    fault.survives = [random] { return (*random)() % 2 == 0; };
+    return fault;
+  });
+}
+
+// The test program also checks that no nonce encrypts different bytes.
+TEST(Wal, AnyOperationMayLackSpaceAndNothingIsLost) {
+  for (uint64_t seed = 0; seed < 200; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937_64 random(seed);
+    const bool direct = seed % 2 == 0;
+    FakeFileSystem fs(direct);
+    WalOptions options = Options();
+    if (seed % 4 < 2) options.keys = test::OnlyKey('a');
+    auto wal = MustOpen(&fs, options);
+    wal->SetTrimming(seed % 8 < 4);
+    DenyAtRandom(&fs, direct, &random);
+    ModelState state;
+    std::vector<ModelState> allowed;
+    for (int i = 0; i < 60; ++i) {
+      const std::vector<GroupWrite> writes = RandomWrites(state, {}, random);
+      absl::Status status = wal->Append(writes);
+      allowed = ModelSteps(state, writes);
+      if (wal->awaits_space() && i > 40) break;  // power fails during the wait
+      while (wal->awaits_space()) status = wal->Append(writes);
+      ASSERT_TRUE(status.ok()) << status;
+      state = allowed.back();
+      allowed = {state};
+      status = wal->Maintain();
+      ASSERT_TRUE(status.ok() || absl::IsResourceExhausted(status)) << status;
+    }
+    wal.reset();
+    fs.SetFaults([](const DiskCall&) { return DiskFault(); });
+    fs.PowerLoss([&] { return random() % 2 == 0; });
+    wal = MustOpen(&fs, options);
+    ASSERT_NE(wal, nullptr);
+    const ModelState found = Observe(*wal).value();
+    EXPECT_TRUE(std::ranges::any_of(allowed, [&](const ModelState& one) {
+      return Normalized(one) == found;
+    })) << Describe(found);
+  }
+}
+
+TEST(Wal, ADirectorySyncWithoutSpaceIsFinal) {
+  FakeFileSystem fs;
+  auto wal = MustOpen(&fs);
+  fs.SetFaults([](const DiskCall& call) {
+    DiskFault fault;
+    if (call.op == DiskOp::kSyncDir) fault.kind = DiskFault::kNoSpace;
+    return fault;
+  });
+  EXPECT_TRUE(absl::IsResourceExhausted(AppendOne(*wal, Entries(1, 1, 1))));
+  EXPECT_FALSE(wal->awaits_space());
+  fs.SetFaults([](const DiskCall&) { return DiskFault(); });
+  EXPECT_FALSE(AppendOne(*wal, Entries(1, 1, 1)).ok());
 }
 
 // D7.
