@@ -30,13 +30,13 @@ kv739_seldom(kv739_json)
 target_link_libraries(kv739_json PUBLIC kv739_ring kv739_text nlohmann_json::nlohmann_json)
 
 # The WAL needs the ledger and the master keys, but not RocksDB.
-kv739_library(kv739_space store/space_ledger.cc store/space_limit.cc store/encryption.cc)
+kv739_library(kv739_space store/space_ledger.cc store/encryption.cc)
 kv739_no_exceptions(kv739_space)
 target_link_libraries(kv739_space PUBLIC kv739_ring absl::function_ref absl::status absl::strings Threads::Threads)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
   index/*.cc expiry/*.cc feed/*.cc transaction/*.cc snapshot/*.cc)
-list(FILTER sources EXCLUDE REGEX "/store/(space_ledger|space_limit|encryption)\\.cc$")
+list(FILTER sources EXCLUDE REGEX "/store/(space_ledger|encryption)\\.cc$")
 kv739_library(kv739_kv ${sources})
 target_compile_definitions(kv739_kv PRIVATE $<$<CONFIG:Debug>:KV739_DEBUG>)
 kv739_unity(kv739_kv MERGE kv format slots index expiry feed transaction UNITS "directory,snapshot"

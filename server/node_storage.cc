@@ -1,7 +1,12 @@
 #include "server/node_storage.h"
 
+#include <fcntl.h>
+#include <linux/btrfs.h>
+#include <linux/magic.h>
+#include <sys/ioctl.h>
 #include <sys/vfs.h>
 
+#include "kv/base/descriptor.h"
 #include "server/log/logging.h"
 #include "server/metrics/timed_file_system.h"
 #include "server/os/exit_code.h"
@@ -11,13 +16,19 @@ namespace kv739::server {
 namespace {
 
 bool CopiesOnWrite(const std::string& directory) {
-  constexpr uint32_t kBtrfs = 0x9123683e;
   constexpr uint32_t kZfs = 0x2fc12fc1;
   constexpr uint32_t kBcachefs = 0xca451a4e;
   struct statfs disk = {};
   if (statfs(directory.c_str(), &disk) != 0) return false;
   const auto type = static_cast<uint32_t>(disk.f_type);
-  return type == kBtrfs || type == kZfs || type == kBcachefs;
+  return type == BTRFS_SUPER_MAGIC || type == kZfs || type == kBcachefs;
+}
+
+// Otherwise btrfs reports freed space only after up to 30 s. It does not wait.
+void StartBtrfsCommit(const std::string& directory) {
+  const kv::Descriptor file(open(directory.c_str(), O_RDONLY | O_CLOEXEC));
+  if (CopiesOnWrite(directory))
+    ioctl(file.get(), BTRFS_IOC_START_SYNC, nullptr);
 }
 
 }  // namespace
@@ -102,6 +113,7 @@ std::vector<HostedReplica> NodeStorage::Equip(HostParts* parts) {
 }
 
 void NodeStorage::LookAfter() const {
+  if (disk_->full()) StartBtrfsCommit(identity_->directory()->db_path());
   if (disk_->has_waiters()) {
     reclaimer_->Respond(absl::ResourceExhaustedError(
         "not enough free disk space to compact; remove other files or "
