@@ -7,8 +7,6 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
-#include "kv/base/coding.h"
-#include "kv/base/fields.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/field_codec.h"
 #include "kv/directory/map_epoch.h"
@@ -40,41 +38,8 @@ constexpr uint8_t kUnusedMapFormat = 10;
 constexpr uint8_t kHostMapFormat = 11;
 constexpr size_t kChecksumBytes = 8;
 
-void AppendGroup(std::string* out, uint8_t format, const GroupInfo& group) {
-  AppendVarint(out, group.id.value());
-  AppendNodeIds(out, group.members);
-  AppendNodeIds(out, group.target);
-  AppendVarint(out, group.settled.value());
-  out->push_back(group.automatic ? 1 : 0);
-  if (format < kWithdrawnMapFormat) return;
-  AppendNodeIds(out, group.withdrawn);
-  AppendVarint(out, group.withdrawn_at);
-  if (format < kMovesMapFormat) return;
-  out->push_back(static_cast<char>(group.state));
-  if (format >= kPlannedMapFormat) AppendNodeIds(out, group.planned);
-  if (format >= kUnusedMapFormat) out->push_back(group.unused ? 1 : 0);
-}
-
-bool ReadGroup(Reader* in, uint8_t format, GroupInfo* out) {
-  if (!in->Varint(&out->id) || !ReadNodeIds(in, &out->members) ||
-      !ReadNodeIds(in, &out->target) || !in->Varint(&out->settled) ||
-      !in->Bool(&out->automatic)) {
-    return false;
-  }
-  if (format >= kWithdrawnMapFormat &&
-      (!ReadNodeIds(in, &out->withdrawn) || !in->Varint(&out->withdrawn_at))) {
-    return false;
-  }
-  if (format >= kMovesMapFormat &&
-      !in->Enum(GroupState::kDraining, &out->state)) {
-    return false;
-  }
-  return (format < kPlannedMapFormat || ReadNodeIds(in, &out->planned)) &&
-         (format < kUnusedMapFormat || in->Bool(&out->unused));
-}
-
 // As runs of slots with one owner.
-void AppendSlots(std::string* out, const std::vector<raft::GroupId>& slots) {
+void AppendSlots(const std::vector<raft::GroupId>& slots, std::string* out) {
   std::string runs;
   uint64_t count = 0;
   for (size_t first = 0; first < slots.size();) {
@@ -108,101 +73,62 @@ bool ReadSlots(Reader* in, std::vector<raft::GroupId>* out) {
   return true;
 }
 
-// Few were: the places of these in the map.
-void AppendSetFree(std::string* out, const std::vector<NodeInfo>& nodes) {
-  uint64_t count = 0;
-  std::string places;
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    if (!nodes[i].set_free) continue;
-    AppendVarint(&places, i);
-    ++count;
-  }
-  AppendVarint(out, count);
-  *out += places;
-}
-
-bool ReadSetFree(Reader* in, std::vector<NodeInfo>* nodes) {
-  uint64_t count = 0;
-  if (!in->Varint(&count) || count > nodes->size()) return false;
-  uint64_t least = 0;
-  for (uint64_t i = 0; i < count; ++i) {
-    uint64_t place = 0;
-    if (!in->Varint(&place) || place < least || place >= nodes->size()) {
-      return false;
+// Few were, so only their positions in the map are stored.
+auto SetFree(auto& nodes) {
+  return [&nodes](auto io) {
+    std::vector<uint64_t> places;
+    for (size_t i = 0; i < nodes.size(); ++i) {
+      if (nodes[i].set_free) places.push_back(i);
     }
-    (*nodes)[place].set_free = true;
-    least = place + 1;
-  }
-  return true;
+    return io(List(places, kPlain, nodes.size())) &&
+           std::ranges::adjacent_find(places, std::greater_equal()) ==
+               places.end() &&
+           std::ranges::all_of(places, [&](uint64_t place) {
+             return place < nodes.size() && io.Set(nodes[place].set_free, true);
+           });
+  };
 }
 
-void AppendBalance(std::string* out, const ClusterMap& map) {
-  AppendVarint(out, map.next_group);
-  out->push_back(static_cast<char>(map.balancing));
-  AppendSetFree(out, map.nodes);
+// What follows the format byte and the feature level, up to the epoch.
+auto MapIdentity(uint8_t format, auto& map) {
+  return Seq(
+      If(format != kMapFormat, AtMost(map.groups_per_five, kMaxGroupsPerFive)),
+      If(format >= kMovesMapFormat, map.slot_function), Fixed(map.cluster_id),
+      If(format >= kGenerationMapFormat, Fixed(map.generation)), map.epoch);
 }
 
-bool ReadBalance(Reader* in, ClusterMap* out) {
-  return in->Varint(&out->next_group) &&
-         in->Enum(Balancing::kHeld, &out->balancing) &&
-         ReadSetFree(in, &out->nodes);
-}
-
-// At the end of a map, if there are any.
-void AppendTokens(std::string* out, const std::vector<AccessToken>& tokens) {
-  if (tokens.empty()) return;
-  AppendVarint(out, tokens.size());
-  for (const AccessToken& token : tokens) AppendToken(out, token);
-}
-
-bool ReadTokens(Reader* in, std::vector<AccessToken>* out) {
-  if (in->done()) return true;
-  uint64_t count = 0;
-  if (!in->Varint(&count) || count == 0 || count > kMaxTokens) return false;
-  out->resize(count);
-  return std::all_of(out->begin(), out->end(),
-                     [&](AccessToken& token) { return ReadToken(in, &token); });
-}
-
-void AppendMoves(std::string* out, const ClusterMap& map) {
-  AppendVarint(out, map.moves_started);
-  AppendVarint(out, map.moves.size());
-  for (const SlotMove& move : map.moves) {
-    AppendVarint(out, move.id);
-    AppendVarint(out, move.from.value());
-    AppendVarint(out, move.to.value());
-    AppendSlotList(out, move.slots);
-    out->push_back(move.cancelled ? 1 : 0);
-  }
-}
-
-bool ReadMoves(Reader* in, ClusterMap* out) {
-  uint64_t count = 0;
-  if (!in->Varint(&out->moves_started) || !in->Varint(&count) ||
-      count > kMaxMoves) {
-    return false;
-  }
-  for (uint64_t i = 0; i < count; ++i) {
-    SlotMove& move = out->moves.emplace_back();
-    if (!in->Varint(&move.id) || !in->Varint(&move.from) ||
-        !in->Varint(&move.to) || !ReadSlotList(in, &move.slots) ||
-        !in->Bool(&move.cancelled)) {
-      return false;
-    }
-  }
-  return true;
-}
-
-void AppendZones(std::string* out, const ClusterMap& map) {
-  for (const NodeInfo& node : map.nodes) AppendBytes(out, node.zone);
-  AppendBytes(out, map.leader_zone);
-}
-
-bool ReadZones(Reader* in, ClusterMap* out) {
-  for (NodeInfo& node : out->nodes) {
-    if (!in->Bytes(&node.zone)) return false;
-  }
-  return in->Bytes(&out->leader_zone);
+auto MapBody(uint8_t format, auto& map) {
+  const auto group = [format](auto& g) {
+    return Seq(
+        g.id, NodeIds(g.members), NodeIds(g.target), g.settled, g.automatic,
+        If(format >= kWithdrawnMapFormat, NodeIds(g.withdrawn), g.withdrawn_at),
+        If(format >= kMovesMapFormat, AtMost(g.state, GroupState::kDraining)),
+        If(format >= kPlannedMapFormat, NodeIds(g.planned)),
+        If(format >= kUnusedMapFormat, g.unused));
+  };
+  const auto move = [](auto& m) {
+    return Seq(m.id, m.from, m.to, SlotList(m.slots), m.cancelled);
+  };
+  auto zones = [&map](auto io) {
+    return std::ranges::all_of(map.nodes, [io](auto& n) { return io(n.zone); });
+  };
+  // They are last, and left out if there are none.
+  auto tokens = [&map](auto io) {
+    return !io.More(!map.tokens.empty()) ||
+           (io(List(map.tokens, kTokenLayout, kMaxTokens)) &&
+            !map.tokens.empty());
+  };
+  return Seq(List(map.nodes, kNodeLayout, kMaxNodes),
+             List(map.groups, group, kSlotCount),
+             Custom(map.slots, AppendSlots, ReadSlots),
+             If(format >= kMovesMapFormat, map.moves_started,
+                List(map.moves, move, kMaxMoves), map.next_group,
+                AtMost(map.balancing, Balancing::kHeld), SetFree(map.nodes)),
+             If(format >= kRestoreMapFormat, map.restore, map.recovery),
+             If(format >= kZoneMapFormat, std::move(zones), map.leader_zone),
+             If(format >= kNamespaceMapFormat, map.namespaces),
+             If(format >= kHostMapFormat, map.spread_over_hosts),
+             If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
 bool AnyZone(const ClusterMap& map) {
@@ -234,47 +160,6 @@ uint8_t FormatOf(const ClusterMap& map) {
   if (map.feature_level > 0) return kMovesMapFormat;
   if (AnyWithdrawn(map)) return kWithdrawnMapFormat;
   return map.groups_per_five == 1 ? kMapFormat : kSiblingsMapFormat;
-}
-
-bool ReadIdentity(Reader* in, uint8_t format, ClusterMap* out) {
-  if (format != kMapFormat) {
-    uint64_t per_five = 0;
-    if (!in->Varint(&per_five) || per_five > kMaxGroupsPerFive) return false;
-    out->groups_per_five = static_cast<uint32_t>(per_five);
-  }
-  if (format >= kMovesMapFormat &&
-      !in->Enum(kLastSlotFunction, &out->slot_function)) {
-    return false;
-  }
-  return in->Fixed64(&out->cluster_id) &&
-         (format < kGenerationMapFormat || in->Fixed64(&out->generation)) &&
-         in->Varint(&out->epoch);
-}
-
-bool ReadMap(Reader* in, uint8_t format, ClusterMap* out) {
-  uint64_t nodes = 0;
-  uint64_t groups = 0;
-  if (!in->Varint(&nodes) || nodes > kMaxNodes) return false;
-  out->nodes.resize(nodes);
-  for (NodeInfo& node : out->nodes) {
-    if (!ReadNode(in, &node)) return false;
-  }
-  if (!in->Varint(&groups) || groups > kSlotCount) return false;
-  for (uint64_t i = 0; i < groups; ++i) {
-    if (!ReadGroup(in, format, &out->groups.emplace_back())) return false;
-  }
-  if (!ReadSlots(in, &out->slots)) return false;
-  if (format >= kMovesMapFormat &&
-      (!ReadMoves(in, out) || !ReadBalance(in, out) ||
-       (format >= kRestoreMapFormat &&
-        (!ReadFields(in, &out->restore) || !ReadFields(in, &out->recovery))) ||
-       (format >= kZoneMapFormat && !ReadZones(in, out)) ||
-       (format >= kNamespaceMapFormat && !ReadFields(in, &out->namespaces)) ||
-       (format >= kHostMapFormat && !in->Bool(&out->spread_over_hosts)) ||
-       !ReadTokens(in, &out->tokens))) {
-    return false;
-  }
-  return in->done() && FormatOf(*out) == format;
 }
 
 bool StrictlyRising(const std::vector<raft::NodeId>& ids) {
@@ -402,7 +287,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (*format >= kMovesMapFormat) {
-    if (!ReadLevel(&in, &map->feature_level)) return Malformed("map");
+    if (!Read(&in, map->feature_level)) return Malformed("map");
     // Before all that such a map may have and this program cannot read.
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
@@ -410,7 +295,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
   if (*format > kHostMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
-  if (!ReadIdentity(&in, *format, map)) return Malformed("map");
+  if (!Read(&in, MapIdentity(*format, *map))) return Malformed("map");
   return in;
 }
 
@@ -523,32 +408,8 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
 std::string EncodeClusterMap(const ClusterMap& map) {
   std::string out;
   const uint8_t format = FormatOf(map);
-  out.push_back(static_cast<char>(format));
-  if (format >= kMovesMapFormat) AppendVarint(&out, map.feature_level);
-  if (format != kMapFormat) AppendVarint(&out, map.groups_per_five);
-  if (format >= kMovesMapFormat) {
-    out.push_back(static_cast<char>(map.slot_function));
-  }
-  AppendFixed64(&out, map.cluster_id);
-  if (format >= kGenerationMapFormat) AppendFixed64(&out, map.generation);
-  AppendVarint(&out, map.epoch);
-  AppendVarint(&out, map.nodes.size());
-  for (const NodeInfo& node : map.nodes) AppendNode(&out, node);
-  AppendVarint(&out, map.groups.size());
-  for (const GroupInfo& group : map.groups) AppendGroup(&out, format, group);
-  AppendSlots(&out, map.slots);
-  if (format >= kMovesMapFormat) {
-    AppendMoves(&out, map);
-    AppendBalance(&out, map);
-    if (format >= kRestoreMapFormat) {
-      AppendFields(map.restore, &out);
-      AppendFields(map.recovery, &out);
-    }
-    if (format >= kZoneMapFormat) AppendZones(&out, map);
-    if (format >= kNamespaceMapFormat) AppendFields(map.namespaces, &out);
-    if (format >= kHostMapFormat) out.push_back(map.spread_over_hosts ? 1 : 0);
-    AppendTokens(&out, map.tokens);
-  }
+  Append(&out, Byte(format), If(format >= kMovesMapFormat, map.feature_level),
+         MapIdentity(format, map), MapBody(format, map));
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
   return out;
 }
@@ -566,7 +427,10 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
   ClusterMap map;
   absl::StatusOr<Reader> in = ReadMapHeader(bytes, &format, &map);
   if (!in.ok()) return in.status();
-  if (!ReadMap(&*in, format, &map)) return Malformed("map");
+  if (!Read(&*in, MapBody(format, map)) || !in->done() ||
+      FormatOf(map) != format) {
+    return Malformed("map");
+  }
   absl::Status status = CheckClusterMap(map);
   if (!status.ok()) return status;
   return map;

@@ -7,8 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/base/coding.h"
-#include "kv/base/fields.h"
+#include "kv/base/layout.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -21,13 +20,20 @@ constexpr size_t kCrowdedSubscriptions = kMaxSubscriptions * 3 / 4;
 // At most 48 disjoint prefixes have this many when the table becomes crowded.
 constexpr size_t kSubscriptionsOfSharedPrefix = 16;
 
-void AppendFeedSize(const FeedSize& size, std::string* out) {
-  AppendFixed64(out, size.last_event);
-  AppendVarint(out, size.bytes);
-}
+auto SizeLayout(auto& size) { return Seq(Fixed(size.last_event), size.bytes); }
 
-bool ReadFeedSize(Reader* in, FeedSize* out) {
-  return in->Fixed64(&out->last_event) && in->Varint(&out->bytes);
+auto TableLayout(auto& named, auto& trimmed, auto& marks, auto& subscriptions) {
+  return [&](auto io) {
+    uint8_t format = named.empty() ? kFeedTableFormat : kNamedFeedTableFormat;
+    const auto mark = [](auto& m) { return Seq(SizeLayout(m.size), m.at); };
+    const auto one = [](auto& s) {
+      return Seq(s.prefix, Fixed(s.since), s.until);
+    };
+    return io(Byte(format)) &&
+           io(If(format == kNamedFeedTableFormat, named), SizeLayout(trimmed),
+              List(marks, mark), UntilEnd(subscriptions, one)) &&
+           format == (named.empty() ? kFeedTableFormat : kNamedFeedTableFormat);
+  };
 }
 
 }  // namespace
@@ -237,51 +243,20 @@ bool FeedTable::Apply(const Trim& trim, Millis now, const FeedSize& size) {
 }
 
 std::string FeedTable::Encode() const {
-  std::string out(1, static_cast<char>(named_.empty() ? kFeedTableFormat
-                                                      : kNamedFeedTableFormat));
-  if (!named_.empty()) AppendFields(named_, &out);
-  AppendFeedSize(trimmed_, &out);
-  AppendVarint(&out, marks_.size());
-  for (const Mark& mark : marks_) {
-    AppendFeedSize(mark.size, &out);
-    AppendVarint(&out, mark.at);
-  }
-  for (const Subscription& subscription : subscriptions_) {
-    AppendBytes(&out, subscription.prefix);
-    AppendFixed64(&out, subscription.since);
-    AppendVarint(&out, subscription.until);
-  }
+  std::string out;
+  Append(&out, TableLayout(named_, trimmed_, marks_, subscriptions_));
   return out;
 }
 
 std::optional<FeedTable> FeedTable::Decode(absl::string_view bytes) {
   Reader in(bytes);
   FeedTable table;
-  uint8_t format = 0;
-  uint64_t marks = 0;
-  if (!in.Byte(&format) ||
-      (format == kNamedFeedTableFormat
-           ? !ReadFields(&in, &table.named_) || table.named_.empty()
-           : format != kFeedTableFormat) ||
-      !ReadFeedSize(&in, &table.trimmed_) || !in.Varint(&marks) ||
-      marks > in.rest().size()) {
-    return std::nullopt;
-  }
-  table.marks_.resize(marks);
-  for (Mark& mark : table.marks_) {
-    if (!ReadFeedSize(&in, &mark.size) || !in.Varint(&mark.at)) {
-      return std::nullopt;
-    }
-  }
   std::vector<Subscription>& all = table.subscriptions_;
-  while (!in.done()) {
-    Subscription one;
-    if (!in.Bytes(&one.prefix) || !in.Fixed64(&one.since) ||
-        !in.Varint(&one.until) ||
-        (!all.empty() && one.prefix <= all.back().prefix)) {
-      return std::nullopt;
-    }
-    all.push_back(std::move(one));
+  if (!Read(&in,
+            TableLayout(table.named_, table.trimmed_, table.marks_, all)) ||
+      std::ranges::adjacent_find(all, std::greater_equal(),
+                                 &Subscription::prefix) != all.end()) {
+    return std::nullopt;
   }
   table.FindOutermost();
   return table;

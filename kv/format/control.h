@@ -22,14 +22,18 @@ namespace kv739::kv {
 // ---- expiry ----
 
 // Only advances the clock, as every timed entry does.
-struct Tick {};
+struct Tick {
+  static auto Fields(auto& /*self*/) { return std::tie(); }
+};
 
 struct Expire {
   struct Key {
     std::string key;
     Millis expiry = 0;
+    static auto Fields(auto& self) { return std::tie(self.key, self.expiry); }
   };
   std::vector<Key> keys;
+  static auto Fields(auto& self) { return std::tie(self.keys); }
 };
 inline constexpr size_t kMaxExpiredKeys = 256;  // of one entry
 
@@ -75,9 +79,10 @@ struct TransactionId {
   TransactionId whole() const { return WithPiece(0); }
   // NOLINTNEXTLINE(modernize-use-nullptr): a false finding of clang-tidy 14
   auto operator<=>(const TransactionId&) const = default;
+  static auto Fields(auto& self) {
+    return std::tie(self.home, self.term, self.counter);
+  }
 };
-void AppendTransactionId(const TransactionId& id, std::string* out);
-bool ReadTransactionId(Reader* in, TransactionId* out);
 
 // Orders transactions when they conflict; the smaller one is older. It is the
 // same for all attempts. A wrong date only affects fairness.
@@ -108,10 +113,8 @@ bool ReadPartOutcome(Reader* in, PartOutcome* out);
 struct Participant {
   raft::GroupId group;
   raft::Index prepared;
+  static auto Fields(auto& self) { return std::tie(self.group, self.prepared); }
 };
-void AppendParticipants(const std::vector<Participant>& participants,
-                        std::string* out);
-bool ReadParticipants(Reader* in, std::vector<Participant>* out);
 
 struct Decide {
   uint64_t digest = 0;  // DigestOfTransaction() of the whole transaction
@@ -139,6 +142,7 @@ bool ReadFinish(Reader* in, Finish* out);
 // All participants have finished these decisions, named by their entries.
 struct Forget {
   std::vector<raft::Index> decisions;
+  static auto Fields(auto& self) { return std::tie(self.decisions); }
 };
 
 // ---- the feed ----
@@ -146,6 +150,9 @@ struct Forget {
 struct Subscribe {
   std::string prefix;
   Millis lifetime_ms = 0;
+  static auto Fields(auto& self) {
+    return std::tie(self.prefix, self.lifetime_ms);
+  }
 };
 
 // Ends expired subscriptions, and deletes the events beyond either bound.

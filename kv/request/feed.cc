@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/algorithm/container.h"
+#include "kv/base/layout.h"
 
 namespace kv739::kv {
 namespace {
@@ -11,44 +12,46 @@ constexpr uint8_t kEventFormat = 1;
 // The flags of an event. Their upper four bits are the type of its value.
 constexpr uint8_t kEventContinues = 1;
 constexpr int kEventTypeShift = 4;
-// Flags of an answer.
-constexpr uint8_t kHasTopology = 1;
-constexpr uint8_t kHasMoreEvents = 2;
-constexpr uint8_t kClientsAreBusy = 4;
 
-void AppendTopology(const Topology& topology, std::string* out) {
-  AppendFixed64(out, topology.generation);
-  out->push_back(static_cast<char>(topology.function));
-  AppendVarint(out, topology.next_group.value());
-  AppendVarint(out, topology.groups.size());
-  for (const Topology::Group& group : topology.groups) {
-    AppendVarint(out, group.id.value());
-    out->push_back(group.forming ? 1 : 0);
-  }
-}
+constexpr auto kEventLayout = [](auto& event) {
+  return [&event](auto io) {
+    uint8_t flags = static_cast<int>(event.type) << kEventTypeShift |
+                    (event.continues ? kEventContinues : 0);
+    if (!io(Constant(kEventFormat), AtMost(event.kind, FeedEvent::Kind::kLeft),
+            Byte(flags))) {
+      return false;
+    }
+    io.Set(event.continues, (flags & kEventContinues) != 0);
+    io.Set(event.type, static_cast<ValueType>(flags >> kEventTypeShift));
+    return io.Require(event.type <= ValueType::kLast &&
+                      flags % (1 << kEventTypeShift) <= kEventContinues) &&
+           (event.IsMark()
+                ? io(event.move, event.peer, Fixed(event.fence_serial),
+                     Remainder(event.slots))
+                : io(event.key, Fixed(event.version), event.expiry,
+                     event.ttl_ms, Remainder(event.value)));
+  };
+};
 
-bool ReadTopology(Reader* in, Topology* out) {
-  uint64_t count = 0;
-  if (!in->Fixed64(&out->generation) ||
-      !in->Enum(kLastSlotFunction, &out->function) ||
-      !in->Varint(&out->next_group) || !in->Varint(&count) ||
-      count > in->rest().size()) {
-    return false;
-  }
-  out->groups.resize(count);
-  return std::ranges::all_of(out->groups, [in](Topology::Group& group) {
-    return in->Varint(&group.id) && in->Bool(&group.forming);
-  });
-}
+constexpr auto kFeedRequestLayout = [](auto& r) {
+  return Seq(AtMost(r.mode, FeedRequest::Mode::kChanges), r.exact,
+             Fixed(r.generation), r.map_epoch, Fixed(r.after), r.arrival,
+             UnlessZero(r.for_backup));
+};
 
-bool ReadEventFlags(Reader* in, FeedEvent* out) {
-  uint8_t flags = 0;
-  if (!in->Byte(&flags)) return false;
-  out->continues = (flags & kEventContinues) != 0;
-  out->type = static_cast<ValueType>(flags >> kEventTypeShift);
-  return out->type <= ValueType::kLast &&
-         flags % (1 << kEventTypeShift) <= kEventContinues;
-}
+constexpr auto kTopologyLayout = [](auto& t) {
+  return Seq(Fixed(t.generation), t.function, t.next_group,
+             List(t.groups, [](auto& g) { return Seq(g.id, g.forming); }));
+};
+
+constexpr auto kFeedAnswerLayout = [](auto& a) {
+  return [&a](auto io) {
+    bool topology = a.topology.has_value();
+    return io(a.group, a.map_epoch, Flags(topology, a.more, a.clients_busy)) &&
+           io(Present(topology, a.topology, kTopologyLayout), Fixed(a.serial),
+              a.served, a.slots_stamp);
+  };
+};
 
 }  // namespace
 
@@ -61,67 +64,21 @@ bool FeedEvent::HasSlot(Slot slot) const {
 }
 
 void AppendFeedEvent(const FeedEvent& event, std::string* out) {
-  const auto& [value, version, ttl_ms, expiry, type] = event.item();
-  out->push_back(static_cast<char>(kEventFormat));
-  out->push_back(static_cast<char>(event.kind));
-  out->push_back(static_cast<char>(static_cast<int>(type) << kEventTypeShift |
-                                   (event.continues ? kEventContinues : 0)));
-  if (event.IsMark()) {
-    AppendVarint(out, event.move);
-    AppendVarint(out, event.peer.value());
-    AppendFixed64(out, event.fence_serial);
-    out->append(event.slots.data(), event.slots.size());
-    return;
-  }
-  AppendBytes(out, event.key);
-  AppendFixed64(out, version);
-  AppendVarint(out, expiry);
-  AppendVarint(out, ttl_ms);
-  out->append(value.data(), value.size());
+  Append(out, kEventLayout(event));
 }
 
 bool DecodeFeedEvent(absl::string_view record, FeedEvent* out) {
   *out = {};
   Reader in(record);
-  uint8_t format = 0;
-  if (!in.Byte(&format) || format != kEventFormat ||
-      !in.Enum(FeedEvent::Kind::kLeft, &out->kind) ||
-      !ReadEventFlags(&in, out)) {
-    return false;
-  }
-  const bool read =
-      out->IsMark() ? in.Varint(&out->move) && in.Varint(&out->peer) &&
-                          in.Fixed64(&out->fence_serial)
-                    : in.Bytes(&out->key) && in.Fixed64(&out->version) &&
-                          in.Varint(&out->expiry) && in.Varint(&out->ttl_ms);
-  (out->IsMark() ? out->slots : out->value) = in.rest();
-  return read;
+  return Read(&in, kEventLayout(*out));
 }
 
 std::string EncodeBody(const FeedRequest& request) {
-  std::string out;
-  out.push_back(static_cast<char>(request.mode));
-  out.push_back(request.exact ? 1 : 0);
-  AppendFixed64(&out, request.generation);
-  AppendVarint(&out, request.map_epoch);
-  AppendFixed64(&out, request.after);
-  AppendVarint(&out, request.arrival);
-  if (request.for_backup) out.push_back(1);
-  return out;
+  return Encode(request, kFeedRequestLayout);
 }
 
 std::optional<FeedRequest> DecodeFeedRequest(absl::string_view bytes) {
-  Reader in(bytes);
-  FeedRequest request;
-  if (in.Enum(FeedRequest::Mode::kChanges, &request.mode) &&
-      in.Bool(&request.exact) && in.Fixed64(&request.generation) &&
-      in.Varint(&request.map_epoch) && in.Fixed64(&request.after) &&
-      in.Varint(&request.arrival) &&
-      (in.done() || (in.Bool(&request.for_backup) && request.for_backup)) &&
-      in.done()) {
-    return request;
-  }
-  return std::nullopt;
+  return Decode<FeedRequest>(bytes, kFeedRequestLayout);
 }
 
 std::optional<Slot> OnlySlotOf(SlotFunction function, absl::string_view prefix,
@@ -143,30 +100,11 @@ bool Topology::IsClosed(raft::GroupId id) const {
 }
 
 void AppendFeedAnswer(const FeedAnswer& answer, std::string* out) {
-  AppendVarint(out, answer.group.value());
-  AppendVarint(out, answer.map_epoch);
-  out->push_back(
-      static_cast<char>((answer.topology ? kHasTopology : 0) |
-                        (answer.more ? kHasMoreEvents : 0) |
-                        (answer.clients_busy ? kClientsAreBusy : 0)));
-  if (answer.topology) AppendTopology(*answer.topology, out);
-  AppendFixed64(out, answer.serial);
-  AppendBytes(out, answer.served);
-  AppendVarint(out, answer.slots_stamp);
+  Append(out, kFeedAnswerLayout(answer));
 }
 
 bool ReadFeedAnswer(Reader* in, FeedAnswer* out) {
-  uint8_t flags = 0;
-  if (!in->Varint(&out->group) || !in->Varint(&out->map_epoch) ||
-      !in->Byte(&flags) || flags >= 2 * kClientsAreBusy) {
-    return false;
-  }
-  out->more = (flags & kHasMoreEvents) != 0;
-  out->clients_busy = (flags & kClientsAreBusy) != 0;
-  return ((flags & kHasTopology) == 0 ||
-          ReadTopology(in, &out->topology.emplace())) &&
-         in->Fixed64(&out->serial) && in->Bytes(&out->served) &&
-         in->Varint(&out->slots_stamp);
+  return Read(in, kFeedAnswerLayout(*out));
 }
 
 void AppendAnsweredEvent(Version serial, absl::string_view record,

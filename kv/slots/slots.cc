@@ -7,9 +7,8 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "kv/base/coding.h"
-#include "kv/base/fields.h"
 #include "kv/base/invariant.h"
+#include "kv/base/layout.h"
 #include "kv/base/page_key.h"
 #include "kv/base/plural.h"
 #include "kv/format/records.h"
@@ -25,30 +24,13 @@ constexpr uint8_t kTableFormatWithClocks = 2;
 constexpr size_t kTableChecksumBytes = 8;
 constexpr uint8_t kSlotChangeFormat = 1;
 
-// The numbers are on disk and on the wire.
-enum class SlotChangeKind : uint8_t {
-  kAdopt = 1,
-  kBeginExport = 2,
-  kFence = 3,
-  kEndExport = 4,
-  kBeginImport = 5,
-  kImportPage = 6,
-  kAbandon = 7,
-  kTimedFence = 8,
-  kSettle = 9,
-};
-// Of a page.
-constexpr uint8_t kChangesFlag = 1;
-constexpr uint8_t kCutoverFlag = 2;
-constexpr uint8_t kAttributesFlag = 4;
-constexpr uint8_t kHandoverFlag = 8;
 // In front of a handover's number of clocks, which is never this high.
 constexpr uint64_t kNamedSubscriptionsMark = kSlotCount + 1;
 
 // ---- parts of both forms ----
 
 // As runs of neighbours, each with its distance from the one before.
-void AppendSlotRuns(std::string* out, const std::vector<Slot>& slots) {
+void AppendSlotRuns(const std::vector<Slot>& slots, std::string* out) {
   std::string runs;
   uint64_t count = 0;
   uint64_t end = 0;
@@ -82,14 +64,17 @@ bool ReadSlotRuns(Reader* in, std::vector<Slot>* out) {
   return true;
 }
 
+auto Runs(auto& slots) { return Custom(slots, AppendSlotRuns, ReadSlotRuns); }
+auto SumLayout(auto& sum) { return Seq(sum.keys, Fixed(sum.hash)); }
+
 // ---- the table ----
 
-void AppendServed(std::string* out, const std::vector<bool>& served) {
+void AppendServed(const std::vector<bool>& served, std::string* out) {
   std::vector<Slot> slots;
   for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
     if (served[slot]) slots.push_back(static_cast<Slot>(slot));
   }
-  AppendSlotRuns(out, slots);
+  AppendSlotRuns(slots, out);
 }
 
 bool ReadServed(Reader* in, std::vector<bool>* served) {
@@ -101,7 +86,7 @@ bool ReadServed(Reader* in, std::vector<bool>* served) {
 }
 
 // As runs of slots with one number, up to the last slot.
-void AppendEnded(std::string* out, const std::vector<uint64_t>& ended) {
+void AppendEnded(const std::vector<uint64_t>& ended, std::string* out) {
   for (size_t first = 0; first < ended.size();) {
     size_t end = first + 1;
     while (end < ended.size() && ended[end] == ended[first]) ++end;
@@ -123,27 +108,6 @@ bool ReadEnded(Reader* in, std::vector<uint64_t>* ended) {
     ended->insert(ended->end(), length, move);
   }
   return true;
-}
-
-bool ReadExport(Reader* in, SlotExport* out) {
-  return in->Varint(&out->move) && in->Varint(&out->to) &&
-         in->Bool(&out->fenced) && ReadSlotRuns(in, &out->slots);
-}
-
-void AppendSum(std::string* out, const SlotSum& sum) {
-  AppendVarint(out, sum.keys);
-  AppendFixed64(out, sum.hash);
-}
-
-bool ReadSum(Reader* in, SlotSum* out) {
-  return in->Varint(&out->keys) && in->Fixed64(&out->hash);
-}
-
-bool ReadImport(Reader* in, SlotImport* out) {
-  return in->Varint(&out->move) && in->Varint(&out->from) &&
-         in->Varint(&out->pages) && in->Bool(&out->changes) &&
-         in->Bytes(&out->cursor) && in->Varint(&out->source) &&
-         ReadSum(in, &out->sum) && ReadSlotRuns(in, &out->slots);
 }
 
 // What ApplySlotChange keeps: moves by their ids, each slot in one of them at
@@ -183,57 +147,42 @@ bool HasClocks(const SlotTable& table) {
          });
 }
 
-void AppendClocks(const SlotTable& table, std::string* out) {
-  out->push_back(table.clock_offsets.empty() ? 0 : 1);
-  AppendEnded(out, table.clock_offsets);
-  for (const SlotExport& move : table.exports) {
-    out->push_back(move.fence_point ? 1 : 0);
-    if (!move.fence_point) continue;
-    AppendVarint(out, move.fence_point->clock);
-    AppendFixed64(out, move.fence_point->serial);
-  }
+auto ClocksLayout(auto& table) {
+  return [&table](auto io) {
+    const auto point = [](auto& p) { return Seq(p.clock, Fixed(p.serial)); };
+    bool has = !table.clock_offsets.empty();
+    return io(has) &&
+           io(If(has, Custom(table.clock_offsets, AppendEnded, ReadEnded))) &&
+           std::ranges::all_of(table.exports, [&](auto& move) {
+             has = move.fence_point.has_value();
+             return io(has) && io(Present(has, move.fence_point, point)) &&
+                    io.Require(move.fenced || !has);
+           });
+  };
 }
 
-bool ReadClocks(Reader* in, SlotTable* out) {
-  bool present = false;
-  if (!in->Bool(&present) || (present && !ReadEnded(in, &out->clock_offsets))) {
-    return false;
-  }
-  for (SlotExport& move : out->exports) {
-    if (!in->Bool(&present)) return false;
-    if (!present) continue;
-    FencePoint& point = move.fence_point.emplace();
-    if (!move.fenced || !in->Varint(&point.clock) ||
-        !in->Fixed64(&point.serial)) {
-      return false;
-    }
-  }
-  return HasClocks(*out);
-}
-
-bool ReadTable(Reader* in, SlotTable* out) {
-  uint8_t format = 0;
-  uint64_t exports = 0;
-  uint64_t imports = 0;
-  if (!in->Byte(&format) || format < kTableFormat ||
-      format > kTableFormatWithClocks ||
-      !in->Enum(kLastSlotFunction, &out->function) ||
-      !ReadServed(in, &out->served) || !ReadEnded(in, &out->ended) ||
-      !in->Varint(&exports) || exports > kSlotCount) {
-    return false;
-  }
-  out->exports.resize(exports);
-  for (SlotExport& move : out->exports) {
-    if (!ReadExport(in, &move)) return false;
-  }
-  if (!in->Varint(&imports) || imports > kSlotCount) return false;
-  out->imports.resize(imports);
-  for (SlotImport& move : out->imports) {
-    if (!ReadImport(in, &move)) return false;
-  }
-  if (format == kTableFormatWithClocks && !ReadClocks(in, out)) return false;
-  return in->done() && IsSound(*out);
-}
+constexpr auto kSlotTableLayout = [](auto& table) {
+  return [&table](auto io) {
+    const auto format_of = [&] {
+      return HasClocks(table) ? kTableFormatWithClocks : kTableFormat;
+    };
+    const auto exported = [](auto& m) {
+      return Seq(m.move, m.to, m.fenced, Runs(m.slots));
+    };
+    const auto imported = [](auto& m) {
+      return Seq(m.move, m.from, m.pages, m.changes, m.cursor, m.source,
+                 SumLayout(m.sum), Runs(m.slots));
+    };
+    uint8_t format = format_of();
+    return io(Byte(format), table.function,
+              Custom(table.served, AppendServed, ReadServed),
+              Custom(table.ended, AppendEnded, ReadEnded),
+              List(table.exports, exported, kSlotCount),
+              List(table.imports, imported, kSlotCount)) &&
+           io(If(format == kTableFormatWithClocks, ClocksLayout(table))) &&
+           format == format_of();
+  };
+};
 
 template <typename Moves>
 auto FindMoveIn(const Moves& moves, uint64_t id) -> decltype(moves.data()) {
@@ -259,148 +208,78 @@ void EraseMove(Moves* moves, uint64_t id) {
 
 // ---- changes ----
 
-struct SlotChangeEncoder {
-  std::string* out;
+constexpr auto kHandoverLayout = [](auto& handover) {
+  return [&handover](auto io) {
+    uint64_t count = handover.named.empty() ? handover.clocks.size()
+                                            : kNamedSubscriptionsMark;
+    if (!io(Fixed(handover.fence_serial), count)) return false;
+    if (count == kNamedSubscriptionsMark) {
+      count = handover.clocks.size();
+      if (!io(handover.named, count) || handover.named.empty()) return false;
+    }
+    return io.Require(count <= kSlotCount) &&
+           io(Exactly(count, handover.clocks, kPlain), handover.subscriptions);
+  };
+};
 
-  void Begin(SlotChangeKind kind, uint64_t move) const {
-    out->push_back(static_cast<char>(kind));
-    AppendVarint(out, move);
-  }
-  void operator()(const AdoptSlots& change) const {
-    out->push_back(static_cast<char>(SlotChangeKind::kAdopt));
-    out->push_back(static_cast<char>(change.function));
-    AppendSlotRuns(out, change.slots);
-  }
-  void operator()(const BeginExport& change) const {
-    Begin(SlotChangeKind::kBeginExport, change.move);
-    AppendVarint(out, change.to.value());
-    AppendSlotRuns(out, change.slots);
-  }
-  void operator()(const Fence& change) const {
-    Begin(change.now ? SlotChangeKind::kTimedFence : SlotChangeKind::kFence,
-          change.move);
-    if (change.now) AppendVarint(out, *change.now);
-  }
-  void operator()(const EndExport& change) const {
-    Begin(SlotChangeKind::kEndExport, change.move);
-    out->push_back(change.taken ? 1 : 0);
-  }
-  void operator()(const BeginImport& change) const {
-    Begin(SlotChangeKind::kBeginImport, change.move);
-    AppendVarint(out, change.from.value());
-    AppendSlotRuns(out, change.slots);
-  }
-  void operator()(const ImportPage& page) const {
-    size_t bytes = out->size() + page.cursor.size() + 64;
-    for (const SlotRecord& record : page.records) {
-      bytes += record.size() + 16;
-    }
+// These run for each key that moves.
+auto RecordsLayout(auto& records, bool attributes) {
+  const auto append = [attributes](const std::vector<SlotRecord>& all,
+                                   std::string* out) {
+    size_t bytes = out->size() + kMaxVarintBytes;
+    for (const SlotRecord& record : all) bytes += record.size() + 16;
     out->reserve(bytes);
-    Begin(SlotChangeKind::kImportPage, page.move);
-    AppendVarint(out, page.number);
-    AppendVarint(out, page.source.value());
-    const bool attributes = NeedAttributes(page.records);
-    out->push_back(static_cast<char>((page.changes ? kChangesFlag : 0) |
-                                     (page.cutover ? kCutoverFlag : 0) |
-                                     (attributes ? kAttributesFlag : 0) |
-                                     (page.handover ? kHandoverFlag : 0)));
-    AppendBytes(out, page.cursor);
-    AppendFixed64(out, page.last_version);
-    if (page.cutover) AppendSum(out, page.sum);
-    if (page.handover) {
-      AppendHandover(*page.handover, out);
-      AppendVarint(out, page.now);
-    }
-    AppendVarint(out, page.records.size());
-    for (const SlotRecord& record : page.records) {
+    AppendVarint(out, all.size());
+    for (const SlotRecord& record : all) {
       AppendBytes(out, record.key());
       AppendMovedValue(record.value(), attributes, out);
     }
-  }
-  void operator()(const Abandon& change) const {
-    Begin(SlotChangeKind::kAbandon, change.move);
-    AppendSlotRuns(out, change.slots);
-  }
-  void operator()(const SettleSlots& change) const {
-    Begin(SlotChangeKind::kSettle, change.move);
-    out->push_back(static_cast<char>(change.function));
-    AppendSlotRuns(out, change.slots);
-  }
+  };
+  const auto read = [attributes](Reader* in, std::vector<SlotRecord>* all) {
+    uint64_t count = 0;
+    if (!in->Varint(&count)) return false;
+    for (; count > 0; --count) {
+      absl::string_view key;
+      StoredValue value;
+      if (!in->Bytes(&key) || !ReadMovedValue(in, attributes, &value))
+        return false;
+      all->emplace_back(key, value);
+    }
+    return attributes == NeedAttributes(*all);
+  };
+  return Custom(records, append, read);
+}
+
+constexpr auto kImportPageLayout = [](auto& page) {
+  return [&page](auto io) {
+    bool attributes = NeedAttributes(page.records);
+    bool handover = page.handover.has_value();
+    return io(page.move, page.number, page.source,
+              Flags(page.changes, page.cutover, attributes, handover),
+              page.cursor, Fixed(page.last_version)) &&
+           io(If(page.cutover, SumLayout(page.sum)),
+              Present(handover, page.handover, kHandoverLayout),
+              If(handover, page.now),
+              RecordsLayout(page.records, attributes)) &&
+           io.Require(page.cutover || !handover);
+  };
 };
 
-bool ReadImportPage(Reader* in, ImportPage* out) {
-  uint8_t flags = 0;
-  uint64_t count = 0;
-  if (!in->Varint(&out->number) || !in->Varint(&out->source) ||
-      !in->Byte(&flags) || flags >= 2 * kHandoverFlag ||
-      !in->Bytes(&out->cursor) || !in->Fixed64(&out->last_version) ||
-      ((flags & kCutoverFlag) != 0 && !ReadSum(in, &out->sum)) ||
-      ((flags & kHandoverFlag) != 0 &&
-       !(ReadHandover(in, &out->handover.emplace()) &&
-         in->Varint(&out->now))) ||
-      !in->Varint(&count) || count > in->rest().size()) {
-    return false;
-  }
-  out->changes = (flags & kChangesFlag) != 0;
-  out->cutover = (flags & kCutoverFlag) != 0;
-  const bool attributes = (flags & kAttributesFlag) != 0;
-  for (uint64_t n = 0; n < count; ++n) {
-    absl::string_view key;
-    StoredValue value;
-    if (!in->Bytes(&key) || !ReadMovedValue(in, attributes, &value))
-      return false;
-    out->records.emplace_back(key, value);
-  }
-  return attributes == NeedAttributes(out->records) &&
-         (out->cutover || !out->handover);
-}
-
-bool ReadSlotChange(Reader* in, SlotChange* out) {
-  uint8_t kind = 0;
-  if (!in->Byte(&kind)) return false;
-  switch (static_cast<SlotChangeKind>(kind)) {
-    case SlotChangeKind::kAdopt: {
-      AdoptSlots& change = out->emplace<AdoptSlots>();
-      return in->Enum(kLastSlotFunction, &change.function) &&
-             ReadSlotRuns(in, &change.slots);
-    }
-    case SlotChangeKind::kBeginExport: {
-      BeginExport& change = out->emplace<BeginExport>();
-      return in->Varint(&change.move) && in->Varint(&change.to) &&
-             ReadSlotRuns(in, &change.slots);
-    }
-    case SlotChangeKind::kFence:
-      return in->Varint(&out->emplace<Fence>().move);
-    case SlotChangeKind::kTimedFence: {
-      Fence& change = out->emplace<Fence>();
-      return in->Varint(&change.move) && in->Varint(&change.now.emplace());
-    }
-    case SlotChangeKind::kEndExport: {
-      EndExport& change = out->emplace<EndExport>();
-      return in->Varint(&change.move) && in->Bool(&change.taken);
-    }
-    case SlotChangeKind::kBeginImport: {
-      BeginImport& change = out->emplace<BeginImport>();
-      return in->Varint(&change.move) && in->Varint(&change.from) &&
-             ReadSlotRuns(in, &change.slots);
-    }
-    case SlotChangeKind::kImportPage: {
-      ImportPage& page = out->emplace<ImportPage>();
-      return in->Varint(&page.move) && ReadImportPage(in, &page);
-    }
-    case SlotChangeKind::kSettle: {
-      SettleSlots& change = out->emplace<SettleSlots>();
-      return in->Varint(&change.move) &&
-             in->Enum(kLastSlotFunction, &change.function) &&
-             ReadSlotRuns(in, &change.slots);
-    }
-    case SlotChangeKind::kAbandon: {
-      Abandon& change = out->emplace<Abandon>();
-      return in->Varint(&change.move) && ReadSlotRuns(in, &change.slots);
-    }
-  }
-  return false;
-}
+// The tags are on disk and on the wire.
+constexpr auto kSlotChangeLayout = [](auto& change) {
+  // clang-format off
+  return Seq(Constant(kSlotChangeFormat), OneOf(change,
+    Case<AdoptSlots>(1, [](auto& c) { return Seq(c.function, Runs(c.slots)); }),
+    Case<BeginExport>(2, [](auto& c) { return Seq(c.move, c.to, Runs(c.slots)); }),
+    Case<Fence>(3, [](auto& c) { return Seq(c.move); }, [](auto& c) { return !c.now; }),
+    Case<EndExport>(4, [](auto& c) { return Seq(c.move, c.taken); }),
+    Case<BeginImport>(5, [](auto& c) { return Seq(c.move, c.from, Runs(c.slots)); }),
+    Case<ImportPage>(6, kImportPageLayout),
+    Case<Abandon>(7, [](auto& c) { return Seq(c.move, Runs(c.slots)); }),
+    Case<Fence>(8, [](auto& c) { return Seq(c.move, Present(true, c.now, kPlain)); }),
+    Case<SettleSlots>(9, [](auto& c) { return Seq(c.move, c.function, Runs(c.slots)); })));
+  // clang-format on
+};
 
 // ---- the rules ----
 
@@ -641,38 +520,11 @@ const SlotImport* SlotTable::FindImport(uint64_t move) const {
 }
 
 void AppendHandover(const Handover& handover, std::string* out) {
-  AppendFixed64(out, handover.fence_serial);
-  if (!handover.named.empty()) {
-    AppendVarint(out, kNamedSubscriptionsMark);
-    AppendFields(handover.named, out);
-  }
-  AppendVarint(out, handover.clocks.size());
-  for (const Millis clock : handover.clocks) AppendVarint(out, clock);
-  AppendVarint(out, handover.subscriptions.size());
-  for (const Subscribe& subscription : handover.subscriptions) {
-    AppendBytes(out, subscription.prefix);
-    AppendVarint(out, subscription.lifetime_ms);
-  }
+  Append(out, kHandoverLayout(handover));
 }
 
 bool ReadHandover(Reader* in, Handover* out) {
-  uint64_t count = 0;
-  if (!in->Fixed64(&out->fence_serial) || !in->Varint(&count)) return false;
-  if (count == kNamedSubscriptionsMark &&
-      (!ReadFields(in, &out->named) || out->named.empty() ||
-       !in->Varint(&count))) {
-    return false;
-  }
-  if (count > kSlotCount) return false;
-  out->clocks.resize(count);
-  for (Millis& clock : out->clocks) {
-    if (!in->Varint(&clock)) return false;
-  }
-  if (!in->Varint(&count) || count > in->rest().size()) return false;
-  out->subscriptions.resize(count);
-  return std::ranges::all_of(out->subscriptions, [in](Subscribe& one) {
-    return in->Bytes(&one.prefix) && in->Varint(&one.lifetime_ms);
-  });
+  return Read(in, kHandoverLayout(*out));
 }
 
 bool NeedAttributes(const std::vector<SlotRecord>& records) {
@@ -699,32 +551,7 @@ SlotTable NewSlotTable(const AdoptSlots& adopted) {
 }
 
 std::string EncodeSlotTable(const SlotTable& table) {
-  std::string out;
-  const bool clocks = HasClocks(table);
-  out.push_back(
-      static_cast<char>(clocks ? kTableFormatWithClocks : kTableFormat));
-  out.push_back(static_cast<char>(table.function));
-  AppendServed(&out, table.served);
-  AppendEnded(&out, table.ended);
-  AppendVarint(&out, table.exports.size());
-  for (const SlotExport& move : table.exports) {
-    AppendVarint(&out, move.move);
-    AppendVarint(&out, move.to.value());
-    out.push_back(move.fenced ? 1 : 0);
-    AppendSlotRuns(&out, move.slots);
-  }
-  AppendVarint(&out, table.imports.size());
-  for (const SlotImport& move : table.imports) {
-    AppendVarint(&out, move.move);
-    AppendVarint(&out, move.from.value());
-    AppendVarint(&out, move.pages);
-    out.push_back(move.changes ? 1 : 0);
-    AppendBytes(&out, move.cursor);
-    AppendVarint(&out, move.source.value());
-    AppendSum(&out, move.sum);
-    AppendSlotRuns(&out, move.slots);
-  }
-  if (clocks) AppendClocks(table, &out);
+  std::string out = Encode(table, kSlotTableLayout);
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
   return out;
 }
@@ -738,7 +565,7 @@ absl::StatusOr<SlotTable> DecodeSlotTable(absl::string_view bytes) {
     Reader in(body);
     if (Reader(bytes.substr(body.size())).Fixed64(&checksum) &&
         checksum == XXH3_64bits(body.data(), body.size()) &&
-        ReadTable(&in, &table)) {
+        Read(&in, kSlotTableLayout(table)) && in.done() && IsSound(table)) {
       return table;
     }
   }
@@ -746,23 +573,16 @@ absl::StatusOr<SlotTable> DecodeSlotTable(absl::string_view bytes) {
 }
 
 std::string EncodeSlotChange(const SlotChange& change) {
-  std::string out;
-  out.push_back(static_cast<char>(kSlotChangeFormat));
-  std::visit(SlotChangeEncoder{&out}, change);
-  return out;
+  return Encode(change, kSlotChangeLayout);
 }
 
 absl::StatusOr<SlotChange> DecodeSlotChange(absl::string_view bytes) {
-  Reader in(bytes);
-  uint8_t format = 0;
-  if (!in.Byte(&format) || format != kSlotChangeFormat) {
+  if (bytes.empty() || bytes[0] != kSlotChangeFormat) {
     return absl::InvalidArgumentError("slot change has an unknown format");
   }
-  SlotChange change;
-  if (!ReadSlotChange(&in, &change) || !in.done()) {
-    return absl::InvalidArgumentError("malformed slot change");
-  }
-  return change;
+  auto change = Decode<SlotChange>(bytes, kSlotChangeLayout);
+  if (!change) return absl::InvalidArgumentError("malformed slot change");
+  return *std::move(change);
 }
 
 absl::StatusOr<SlotTable> ApplySlotChange(const SlotTable* table,

@@ -4,6 +4,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
+#include "kv/base/layout.h"
 #include "kv/format/records.h"
 
 namespace kv739::kv {
@@ -11,13 +12,10 @@ namespace {
 
 constexpr uint8_t kDecisionFormat = 1;
 
-std::string EncodeDecision(const Decision& decision) {
-  std::string out(1, static_cast<char>(kDecisionFormat));
-  AppendTransactionId(decision.id, &out);
-  out.push_back(static_cast<char>(decision.branch));
-  AppendParticipants(decision.writers, &out);
-  return out;
-}
+constexpr auto kDecisionLayout = [](auto& decision) {
+  return Seq(Constant(kDecisionFormat), decision.id,
+             AtMost(decision.branch, kElse), decision.writers);
+};
 
 // Visits a space from its first open record on; 0: it has none. What lies
 // before that are only tombstones.
@@ -45,16 +43,7 @@ uint64_t FirstIndexOf(const Map& map) {
 }  // namespace
 
 std::optional<Decision> DecodeDecision(absl::string_view record) {
-  Reader in(record);
-  uint8_t format = 0;
-  Decision decision;
-  if (in.Byte(&format) && format == kDecisionFormat &&
-      ReadTransactionId(&in, &decision.id) &&
-      in.Enum(kElse, &decision.branch) &&
-      ReadParticipants(&in, &decision.writers) && in.done()) {
-    return decision;
-  }
-  return std::nullopt;
+  return Decode<Decision>(record, kDecisionLayout);
 }
 
 absl::Status OpenTransactions::Restore(const View& view) {
@@ -108,7 +97,7 @@ void OpenTransactions::RemovePrepared(raft::Index index, Batch* batch) {
 
 void OpenTransactions::Add(raft::Index index, Decision decision, Batch* batch) {
   batch->Put(NumberedKey(group_, Space::kDecisions, index.value()),
-             EncodeDecision(decision));
+             Encode(decision, kDecisionLayout));
   Insert(index, std::move(decision));
   undo_.emplace_back([this, index] { EraseDecision(index); });
 }

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "kv/base/coding.h"
+#include "kv/base/layout.h"
 
 namespace kv739::server {
 namespace {
@@ -12,50 +12,27 @@ constexpr uint8_t kLoadFormat = 1;
 // A slot that was not among the busiest for a while does so little.
 constexpr double kForgottenWork = 0.5;
 
+constexpr auto kLoadLayout = [](auto& report) {
+  const auto group = [](auto& g) {
+    return kv::Seq(g.group, g.work, g.reads,
+                   kv::List(g.busiest, [](auto& slot) {
+                     return kv::Seq(kv::AtMost(slot.first, kv::kSlotCount - 1),
+                                    slot.second);
+                   }));
+  };
+  return kv::Seq(kv::Constant(kLoadFormat), report.processor_permille,
+                 kv::List(report.groups, group));
+};
+
 }  // namespace
 
 std::string EncodeLoadReport(const LoadReport& report) {
-  std::string out;
-  out.push_back(static_cast<char>(kLoadFormat));
-  kv::AppendVarint(&out, report.processor_permille);
-  kv::AppendVarint(&out, report.groups.size());
-  for (const LoadReport::Group& group : report.groups) {
-    kv::AppendVarint(&out, group.group.value());
-    kv::AppendVarint(&out, group.work);
-    kv::AppendVarint(&out, group.reads);
-    kv::AppendVarint(&out, group.busiest.size());
-    for (const auto& [slot, work] : group.busiest) {
-      kv::AppendVarint(&out, slot);
-      kv::AppendVarint(&out, work);
-    }
-  }
-  return out;
+  return kv::Encode(report, kLoadLayout);
 }
 
 absl::StatusOr<LoadReport> DecodeLoadReport(absl::string_view bytes) {
-  kv::Reader in(bytes);
-  LoadReport report;
-  uint8_t format = 0;
-  uint64_t groups = 0;
-  bool good = in.Byte(&format) && format == kLoadFormat &&
-              in.Varint(&report.processor_permille) && in.Varint(&groups) &&
-              groups <= in.rest().size() / 3;
-  for (uint64_t i = 0; good && i < groups; ++i) {
-    LoadReport::Group& group = report.groups.emplace_back();
-    uint64_t id = 0;
-    uint64_t slots = 0;
-    good = in.Varint(&id) && in.Varint(&group.work) &&
-           in.Varint(&group.reads) && in.Varint(&slots) &&
-           slots <= in.rest().size() / 2;
-    group.group = raft::GroupId(id);
-    for (uint64_t k = 0; good && k < slots; ++k) {
-      uint64_t slot = 0;
-      uint64_t work = 0;
-      good = in.Varint(&slot) && slot < kv::kSlotCount && in.Varint(&work);
-      group.busiest.emplace_back(static_cast<kv::Slot>(slot), work);
-    }
-  }
-  if (good && in.done()) return report;
+  if (auto report = kv::Decode<LoadReport>(bytes, kLoadLayout))
+    return *std::move(report);
   return absl::InvalidArgumentError("malformed load report");
 }
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "kv/base/coding.h"
+#include "kv/base/layout.h"
 #include "kv/store/space_ledger.h"
 
 namespace kv739::server {
@@ -49,74 +49,54 @@ ClusterSpace::Server ServerFrom(const RoomReport& report, uint64_t shortages) {
   return server;
 }
 
+// Each slot is stored as its distance from the one after the previous slot.
+auto SlotBytesLayout(auto& slots, uint64_t unit) {
+  return [&slots, unit](auto io) {
+    uint64_t next = 0;
+    const auto one = [&next, unit](auto& slot) {
+      return [&slot, &next, unit](auto each) {
+        uint64_t gap = slot.first - next;
+        uint64_t held = slot.second / unit;
+        const bool good =
+            each(gap, kv::AtMost(held, UINT64_MAX / unit / kv::kSlotCount)) &&
+            each.Require(gap < kv::kSlotCount - next);
+        each.Set(slot,
+                 std::pair(static_cast<kv::Slot>(next + gap), held * unit));
+        next += gap + 1;
+        return good;
+      };
+    };
+    return io(kv::List(slots, one, kv::kSlotCount));
+  };
+}
+
+constexpr auto kRoomLayout = [](auto& r) {
+  return [&r](auto io) {
+    uint8_t format = r.credit_bytes ? kRoomFormatWithCredit
+                     : r.epoch != 0 ? kRoomFormatWithEpoch
+                                    : kRoomFormat;
+    if (!io(kv::AtMost(format, kRoomFormatWithCredit)) || format == 0)
+      return false;
+    const bool with_epoch = format >= kRoomFormatWithEpoch;
+    return io(kv::Present(format == kRoomFormatWithCredit, r.credit_bytes,
+                          kv::kFixed),
+              kv::If(with_epoch, r.epoch, r.reserve_bytes,
+                     kv::AtMost(r.stored_permille, 1000)),
+              r.free_bytes, kv::List(r.groups, kv::kPlain),
+              SlotBytesLayout(r.slots, with_epoch ? 1 : kSlotUnit)) &&
+           with_epoch == (r.epoch != 0);
+  };
+};
+
 }  // namespace
 
 std::string EncodeRoomReport(const RoomReport& report) {
-  std::string out;
-  const bool with_epoch = report.epoch != 0;
-  out.push_back(static_cast<char>(report.credit_bytes ? kRoomFormatWithCredit
-                                  : with_epoch        ? kRoomFormatWithEpoch
-                                                      : kRoomFormat));
-  if (report.credit_bytes) {
-    kv::AppendFixed64(&out, static_cast<uint64_t>(*report.credit_bytes));
-  }
-  if (with_epoch) {
-    kv::AppendVarint(&out, report.epoch);
-    kv::AppendVarint(&out, report.reserve_bytes);
-    kv::AppendVarint(&out, report.stored_permille);
-  }
-  kv::AppendVarint(&out, report.free_bytes);
-  kv::AppendVarint(&out, report.groups.size());
-  for (const auto& [group, bytes] : report.groups) {
-    kv::AppendVarint(&out, group.value());
-    kv::AppendVarint(&out, bytes);
-  }
-  kv::AppendVarint(&out, report.slots.size());
-  uint64_t next = 0;
-  for (const auto& [slot, held] : report.slots) {
-    kv::AppendVarint(&out, slot - next);
-    kv::AppendVarint(&out, with_epoch ? held : held / kSlotUnit);
-    next = uint64_t{slot} + 1;
-  }
-  return out;
+  return kv::Encode(report, kRoomLayout);
 }
 
 absl::StatusOr<RoomReport> DecodeRoomReport(absl::string_view bytes) {
-  kv::Reader in(bytes);
-  RoomReport report;
-  uint8_t format = 0;
-  uint64_t count = 0;
-  bool good = in.Byte(&format) && format >= kRoomFormat &&
-              format <= kRoomFormatWithCredit;
-  if (uint64_t credit = 0; good && format == kRoomFormatWithCredit) {
-    good = in.Fixed64(&credit);
-    report.credit_bytes = static_cast<int64_t>(credit);
-  }
-  if (good && format >= kRoomFormatWithEpoch) {
-    good = in.Varint(&report.epoch) && report.epoch != 0 &&
-           in.Varint(&report.reserve_bytes) &&
-           in.Varint(&report.stored_permille) && report.stored_permille <= 1000;
-  }
-  const uint64_t unit = format == kRoomFormat ? kSlotUnit : 1;
-  good = good && in.Varint(&report.free_bytes) && in.Varint(&count) &&
-         count <= in.rest().size() / 2;
-  for (uint64_t i = 0; good && i < count; ++i) {
-    uint64_t group = 0;
-    uint64_t held = 0;
-    good = in.Varint(&group) && in.Varint(&held);
-    report.groups.emplace_back(group, held);
-  }
-  good = good && in.Varint(&count) && count <= kv::kSlotCount;
-  uint64_t next = 0;
-  for (uint64_t i = 0; good && i < count; ++i) {
-    uint64_t gap = 0;
-    uint64_t held = 0;
-    good = in.Varint(&gap) && gap < kv::kSlotCount - next && in.Varint(&held) &&
-           held <= std::numeric_limits<uint64_t>::max() / unit / kv::kSlotCount;
-    next += gap;
-    report.slots.emplace_back(static_cast<kv::Slot>(next++), held * unit);
-  }
-  if (good && in.done()) return report;
+  if (auto report = kv::Decode<RoomReport>(bytes, kRoomLayout))
+    return *std::move(report);
   return absl::InvalidArgumentError("malformed disk space report");
 }
 

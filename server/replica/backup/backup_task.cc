@@ -7,7 +7,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
-#include "kv/directory/field_codec.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"

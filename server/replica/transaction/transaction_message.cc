@@ -1,5 +1,7 @@
 #include "server/replica/transaction/transaction_message.h"
 
+#include "kv/base/layout.h"
+
 namespace kv739::server {
 namespace {
 
@@ -9,40 +11,6 @@ auto& SecondFlagOf(auto& request) {
   return request.mode == PartRequest::Mode::kPrepare ? request.after_conflict
                                                      : request.joins_hashes;
 }
-
-struct ItemWriter {
-  std::string* out;
-
-  void operator()(const PartRequest& request) const {
-    kv::AppendPrepare(request.prepare, out);
-    out->push_back(static_cast<char>(request.mode));
-    out->push_back(static_cast<char>((request.holds_intents ? 1 : 0) |
-                                     (request.only_removes ? 2 : 0)));
-    out->push_back(SecondFlagOf(request) ? 1 : 0);
-    kv::AppendVarint(out, request.waited_ms);
-    kv::AppendVarint(out, request.timeout_ms);
-  }
-  void operator()(const PartReply& reply) const {
-    kv::AppendTransactionId(reply.id, out);
-    out->push_back(static_cast<char>(reply.status));
-    kv::AppendVarint(out, reply.prepared.value());
-    kv::AppendVarint(out, reply.digest);
-    kv::AppendBytes(out, reply.detail);
-  }
-  void operator()(const kv::Finish& finish) const {
-    kv::AppendFinish(finish, out);
-  }
-  void operator()(const Finished& finished) const {
-    kv::AppendTransactionId(finished.id, out);
-  }
-  void operator()(const Inquiry& inquiry) const {
-    kv::AppendTransactionId(inquiry.id, out);
-    kv::AppendVarint(out, inquiry.prepared.value());
-  }
-  void operator()(const LeaderHint& hint) const {
-    kv::AppendFixed64(out, hint.leader.value());
-  }
-};
 
 // Unlike a client, the home group may combine keep_ttl with a time to live: the
 // default of a namespace.
@@ -62,72 +30,61 @@ bool IsValidPart(kv::Transaction* part) {
   return valid;
 }
 
-struct ItemReader {
-  kv::Reader* in;
+bool ReadValidPrepare(kv::Reader* in, kv::Prepare* out) {
+  return kv::ReadPrepare(in, out) && IsValidPart(&out->part);
+}
 
-  bool operator()(PartRequest& request) const {
-    uint8_t flags = 0;
-    const bool good =
-        kv::ReadPrepare(in, &request.prepare) &&
-        IsValidPart(&request.prepare.part) &&
-        in->Enum(PartRequest::Mode::kPeekThenRead, &request.mode) &&
-        in->Byte(&flags) && flags < 4;
-    request.holds_intents = (flags & 1) != 0;
-    request.only_removes = (flags & 2) != 0;
-    return good && in->Bool(&SecondFlagOf(request)) &&
-           in->Varint(&request.waited_ms) && in->Varint(&request.timeout_ms);
-  }
-  bool operator()(PartReply& reply) const {
-    return kv::ReadTransactionId(in, &reply.id) &&
-           in->Enum(PartReply::Status::kPeeked, &reply.status) &&
-           in->Varint(&reply.prepared) && in->Varint(&reply.digest) &&
-           in->Bytes(&reply.detail);
-  }
-  bool operator()(kv::Finish& finish) const {
-    return kv::ReadFinish(in, &finish);
-  }
-  bool operator()(Finished& finished) const {
-    return kv::ReadTransactionId(in, &finished.id);
-  }
-  bool operator()(Inquiry& inquiry) const {
-    return kv::ReadTransactionId(in, &inquiry.id) &&
-           in->Varint(&inquiry.prepared);
-  }
-  bool operator()(LeaderHint& hint) const { return in->Fixed64(&hint.leader); }
+constexpr auto kPartRequestLayout = [](auto& r) {
+  return [&r](auto io) {
+    return io(kv::Custom(r.prepare, kv::AppendPrepare, ReadValidPrepare),
+              kv::AtMost(r.mode, PartRequest::Mode::kPeekThenRead),
+              kv::Flags(r.holds_intents, r.only_removes)) &&
+           io(SecondFlagOf(r), r.waited_ms, r.timeout_ms);
+  };
 };
+
+constexpr auto kItemLayout = [](auto& item) {
+  using kv::Case, kv::Seq;
+  // clang-format off
+  return kv::OneOf(item,
+    Case<PartRequest>(0, kPartRequestLayout),
+    Case<PartReply>(1, [](auto& r) {
+      return Seq(r.id, kv::AtMost(r.status, PartReply::Status::kPeeked), r.prepared, r.digest,
+                 r.detail); }),
+    Case<kv::Finish>(2, [](auto& f) { return kv::Custom(f, kv::AppendFinish, kv::ReadFinish); }),
+    Case<Finished>(3, [](auto& f) { return Seq(f.id); }),
+    Case<Inquiry>(4, [](auto& i) { return Seq(i.id, i.prepared); }),
+    Case<LeaderHint>(5, [](auto& h) { return kv::Fixed(h.leader); }));
+  // clang-format on
+};
+
+// The receiver has used `to` already, and the second byte means nothing.
+auto HeadLayout(auto& unused, auto& to, auto& from) {
+  return kv::Seq(kv::Constant(kTransactionMessageFormat), kv::Byte(unused),
+                 kv::Fixed(to), from);
+}
 
 }  // namespace
 
 std::string TransactionMessageHead(raft::GroupId from, raft::GroupId to) {
-  std::string out = {static_cast<char>(kTransactionMessageFormat), 0};
-  kv::AppendFixed64(&out, to.value());
-  kv::AppendVarint(&out, from.value());
+  std::string out;
+  const uint8_t unused = 0;
+  kv::Append(&out, HeadLayout(unused, to, from));
   return out;
 }
 
 void AppendTransactionItem(const TransactionItem& item, std::string* out) {
-  out->push_back(static_cast<char>(item.index()));
-  std::visit(ItemWriter{out}, item);
+  kv::Append(out, kItemLayout(item));
 }
 
 std::optional<TransactionMessage> DecodeTransactionMessage(
     absl::string_view bytes) {
-  kv::Reader in(bytes);
-  TransactionMessage message;
-  uint8_t format = 0;
   uint8_t unused = 0;
   raft::GroupId to;
-  if (!in.Byte(&format) || format != kTransactionMessageFormat ||
-      !in.Byte(&unused) || !in.Fixed64(&to) || !in.Varint(&message.from)) {
-    return std::nullopt;
-  }
-  while (!in.done()) {
-    TransactionItem& item = message.items.emplace_back();
-    if (!in.Alternative(&item) || !std::visit(ItemReader{&in}, item)) {
-      return std::nullopt;
-    }
-  }
-  return message;
+  return kv::Decode<TransactionMessage>(bytes, [&](auto& message) {
+    return kv::Seq(HeadLayout(unused, to, message.from),
+                   kv::UntilEnd(message.items, kItemLayout));
+  });
 }
 
 }  // namespace kv739::server
