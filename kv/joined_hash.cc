@@ -19,14 +19,12 @@ struct NoPages final : PageSource {
 
 class StoredPages final : public PageSource {
  public:
-  StoredPages(const View& view, raft::GroupId group, Slot slot)
-      : view_(view), group_(group), slot_begin_(SlotBegin(group, slot)) {}
+  explicit StoredPages(PageReader read) : read_(read) {}
 
   const std::string* FindPage(const std::string& key) override {
     const auto [page, is_new] = pages_.try_emplace(key);
     if (is_new) {
-      const absl::StatusOr<StoredValue> value =
-          ReadValue(view_, group_, slot_begin_ + key, &record_);
+      const absl::StatusOr<StoredValue> value = read_(key);
       status_.Update(value.status());
       if (value.ok()) page->second = std::string(value->bytes);
     }
@@ -35,11 +33,8 @@ class StoredPages final : public PageSource {
   const absl::Status& status() const { return status_; }
 
  private:
-  const View& view_;
-  const raft::GroupId group_;
-  const std::string slot_begin_;
+  const PageReader read_;
   absl::node_hash_map<std::string, std::string> pages_;
-  std::string record_;
   absl::Status status_;
 };
 
@@ -59,8 +54,17 @@ bool MayJoinHash(ValueType type, absl::string_view root) {
 absl::Status JoinHash(const View& view, raft::GroupId group, Slot slot,
                       absl::string_view key, StoredValue* value,
                       std::string* joined) {
+  std::string record;
+  const auto read = [&](const std::string& page) {
+    return ReadValue(view, group, SlotBegin(group, slot) + page, &record);
+  };
+  return JoinHash(read, key, value, joined);
+}
+
+absl::Status JoinHash(PageReader read, absl::string_view key,
+                      StoredValue* value, std::string* joined) {
   if (!MayJoinHash(value->type, value->bytes)) return absl::OkStatus();
-  StoredPages pages(view, group, slot);
+  StoredPages pages(read);
   Collection hash(&pages, std::string(key), value->type, /*random=*/0);
   hash.Load(value->bytes);
   *joined = EncodeHash({});

@@ -25,6 +25,12 @@ absl::Status JoinHash(const View& view, raft::GroupId group, Slot slot,
                       absl::string_view key, StoredValue* value,
                       std::string* joined);
 
+// The same with another source of pages.
+using PageReader =
+    absl::FunctionRef<absl::StatusOr<StoredValue>(const std::string& key)>;
+absl::Status JoinHash(PageReader read, absl::string_view key,
+                      StoredValue* value, std::string* joined);
+
 // The same for an entry of a scan or a range. Only an extended request gets the
 // root of a hash that does not fit, and a backup gets every root.
 absl::Status JoinListedHash(const View& view, raft::GroupId group, Slot slot,

@@ -493,8 +493,10 @@ class StateMachineImpl : public StateMachine {
 
   TransactionApplier Transactions(const Command& command, LogPosition entry,
                                   ApplyResult* result) {
-    return {&keys_, transactions_.get(), batch_.get(), &applied_transactions_,
-            entry,  command.stamp,       result};
+    return {&keys_,       transactions_.get(),
+            batch_.get(), &applied_transactions_,
+            entry,        command,
+            result};
   }
 
   absl::Status ApplyControl(const Command& command, LogPosition entry,
@@ -679,7 +681,6 @@ class StateMachineImpl : public StateMachine {
       old = {};
       if (all_read) keys_.RemoveExpired(&item, command.stamp);
     }
-    // The leader joins the pages of a hash for its first answer.
     const bool is_root = old.type > ValueType::kLargeHash;
     if (is_root) old = {.existed = true};
     old = command.old.value_or(old);
@@ -695,7 +696,7 @@ class StateMachineImpl : public StateMachine {
       if (is_root) return absl::OkStatus();
       result->old_value = std::string(item.value());
       result->type = item.stored().type;
-      return absl::OkStatus();
+      return JoinOldHash(command, result);
     }
     Mutation mutation =
         Mutate(action, command.options, command.value, item.stored());
@@ -719,7 +720,20 @@ class StateMachineImpl : public StateMachine {
     keys_.Store(&item, all_read,
                 {action, command.options, command.value, serial, serial},
                 std::move(mutation));
-    return absl::OkStatus();
+    return JoinOldHash(command, result);
+  }
+
+  // A write leaves the pages of the hash that it replaces. A hash that exceeds
+  // a value must remain replaceable, so it is returned as an empty one.
+  absl::Status JoinOldHash(const Command& command, ApplyResult* result) {
+    if (result->type != ValueType::kLargeHash || !command.joins_hashes)
+      return absl::OkStatus();
+    StoredValue old{.bytes = result->old_value, .type = result->type};
+    std::string joined;
+    absl::Status status = JoinInBatch(&keys_, command.key, &old, &joined);
+    result->old_value = old.type == ValueType::kHash ? std::move(joined) : "";
+    result->type = ValueType::kHash;
+    return status;
   }
 
   Meta meta_;

@@ -1,16 +1,28 @@
 #include "kv/transaction_applier.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "kv/joined_hash.h"
 #include "kv/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 
 namespace kv739::kv {
+
+absl::Status JoinInBatch(KeyWriter* keys, absl::string_view key,
+                         StoredValue* value, std::string* joined) {
+  const auto read = [keys](const std::string& name) {
+    KeyWriter::Item* const page = keys->pending().Name(name);
+    const absl::Status status = keys->Read(page);
+    return status.ok() ? absl::StatusOr<StoredValue>(page->stored()) : status;
+  };
+  return JoinHash(read, key, value, joined);
+}
 
 absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
     const std::vector<KeyUse>& keys) {
@@ -47,12 +59,16 @@ absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
   return Loaded::kReady;
 }
 
-KeyState TransactionApplier::StateOf(absl::string_view key) {
+KeyState TransactionApplier::StateOf(absl::string_view key, bool shown) {
   const KeyWriter::Item& item = *keys_.pending().Name(key);
   KeyState state{item.stored(), keys_.ClockOf(item)};
   if (const BufferRecord* sealed = item.sealed()) {
     unsealed_ = RecordRef::Unsealed(*sealed);
     state.value.bytes = unsealed_->value();
+  }
+  if (shown && joins_hashes_) {
+    joining_.Update(JoinInBatch(&keys_, key, &state.value, &joined_));
+    state.too_large = state.value.type == ValueType::kLargeHash;
   }
   return state;
 }
@@ -149,11 +165,12 @@ absl::Status TransactionApplier::Apply(Decide decide) {
         EncodeTransactionAnswer(kThen, TooMuchData().branches[kThen]);
     return absl::OkStatus();
   }
-  const auto states = [this](absl::string_view key) { return StateOf(key); };
+  const auto states = std::bind_front(&TransactionApplier::StateOf, this);
   const Branch branch =
       decide.others.holds && ComparisonsHold(own, states) ? kThen : kElse;
   BranchOutcome outcome =
       EvaluateBranch(own.branches[branch], states, keys_.NextVersion(stamp_));
+  if (!joining_.ok()) return joining_;
   if (decide.id.counter != 0) {
     outcome = MergeWithOthers(std::move(outcome), decide.positions[branch],
                               std::move(decide.others.branches[branch]));
@@ -177,11 +194,12 @@ absl::Status TransactionApplier::Apply(Prepare prepare) {
   prepared->index = entry_.index;
   prepared->first_version = keys_.TakeVersions(
       stamp_, std::max(part.WritesIn(kThen), part.WritesIn(kElse)));
-  const auto states = [this](absl::string_view key) { return StateOf(key); };
+  const auto states = std::bind_front(&TransactionApplier::StateOf, this);
   AppendPartOutcome(*loaded == Loaded::kTooMuchData
                         ? TooMuchData()
                         : EvaluatePart(part, states, prepared->first_version),
                     &result_.old_value);
+  if (!joining_.ok()) return joining_;
   result_.version = entry_.index.value();
   uint64_t value_bytes = 0;
   for (const KeyUse& use : prepared->keys) {

@@ -6,6 +6,7 @@
 #define KV739_KV_TRANSACTION_APPLIER_H_
 
 #include <deque>
+#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -17,18 +18,23 @@
 
 namespace kv739::kv {
 
+// JoinHash() with the pages as the batch has left them.
+absl::Status JoinInBatch(KeyWriter* keys, absl::string_view key,
+                         StoredValue* value, std::string* joined);
+
 class TransactionApplier {
  public:
   // For one entry. Values point into `kept`, which lives until the batch ends.
   TransactionApplier(KeyWriter* keys, OpenTransactions* open, Batch* batch,
                      std::deque<Transaction>* kept, raft::LogPosition entry,
-                     Version stamp, ApplyResult* result)
+                     const Command& command, ApplyResult* result)
       : keys_(*keys),
         open_(*open),
         batch_(batch),
         kept_(*kept),
         entry_(entry),
-        stamp_(stamp),
+        stamp_(command.stamp),
+        joins_hashes_(command.joins_hashes),
         result_(*result) {}
 
   absl::Status Overwrite(Transaction transaction);  // Op::kRestoreKeys
@@ -44,7 +50,7 @@ class TransactionApplier {
   // Reads the keys and removes those that are due. kRejected: the result is
   // set.
   absl::StatusOr<Loaded> Load(const std::vector<KeyUse>& keys);
-  KeyState StateOf(absl::string_view key);
+  KeyState StateOf(absl::string_view key, bool shown);  // see KeyStates
   // `versions` 0: each write has its serial as its version.
   void Write(const std::vector<Step>& steps, Version versions);
 
@@ -54,9 +60,12 @@ class TransactionApplier {
   std::deque<Transaction>& kept_;
   const raft::LogPosition entry_;
   const Version stamp_;
+  const bool joins_hashes_;
   ApplyResult& result_;
   bool succeeded_ = false;
   RecordRef unsealed_;  // has the value that StateOf() last returned
+  std::string joined_;  // the same for a large hash
+  absl::Status joining_;
 };
 
 }  // namespace kv739::kv

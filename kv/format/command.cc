@@ -26,6 +26,7 @@ constexpr uint8_t kFormatWithOldValue = 2;
 // kOpenSession or a write with a session as above, then: flags [caller's id]
 // [sessions_from, of kOpenSession] [old value, as in format 2]
 constexpr uint8_t kFormatWithCaller = 3;
+constexpr uint8_t kJoinsHashesBit = 0x80;  // added to any of these formats
 constexpr uint8_t kOldValueFlag = 1;
 constexpr uint8_t kCallerIdFlag = 2;
 constexpr uint8_t kRestrictedFlag = 4;
@@ -252,7 +253,8 @@ std::optional<Code> RejectionOf(ApplyCode code) {
 std::string EncodeCommand(const Command& c) {
   std::string out;
   out.reserve(EncodedBytes(c));
-  out.push_back(static_cast<char>(CommandFormat(c)));
+  out.push_back(static_cast<char>(CommandFormat(c) |
+                                  (c.joins_hashes ? kJoinsHashesBit : 0)));
   out.push_back(static_cast<char>(c.op));
   AppendFixed64(&out, c.stamp);
   if (IsTimed(c.op)) {
@@ -287,7 +289,9 @@ absl::Status DecodeCommand(absl::string_view bytes, Command* command) {
   Reader in(bytes);
   uint8_t format = 0;
   uint8_t op = 0;
-  if (!in.Byte(&format) || format < kFormat || format > kFormatWithCaller) {
+  command->joins_hashes = in.Byte(&format) && (format & kJoinsHashesBit) != 0;
+  format &= ~kJoinsHashesBit;
+  if (format < kFormat || format > kFormatWithCaller) {
     return absl::InvalidArgumentError("command has an unknown format");
   }
   if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");

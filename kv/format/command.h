@@ -94,6 +94,8 @@ struct Command {
   // the command touches.
   Millis now = 0;
   uint64_t weight = 1;
+  // From feature level 14 on: it sees a large hash as one value.
+  bool joins_hashes = false;
 };
 
 // Of a request that is not a read; the views point into it. Uses the oldest

@@ -16,9 +16,11 @@ void HideHashRoots(bool of_read, Result* result) {
   if (result->transaction != nullptr) {
     for (StepResult& step : result->transaction->results) hide(step);
   }
-  if (!has_root || !of_read) return;
-  result->code = Code::kValueTooLarge;
-  result->message = kHashIsNoValue;
+  if (!has_root || (!of_read && result->transaction == nullptr)) return;
+  result->code = of_read ? Code::kValueTooLarge : Code::kUnknown;
+  result->message = of_read ? kHashIsNoValue
+                            : "the transaction was committed, but a large hash "
+                              "that it has read can no longer be returned";
   result->item() = {};
   result->transaction = nullptr;
 }

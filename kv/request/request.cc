@@ -159,6 +159,11 @@ void Request::SetPayload(absl::string_view bytes) {
 
 uint32_t Request::level() const {
   if (at_least) return kNamespaceLevel;
+  if (const auto* own = extension && IsWrite() ? As<Transaction>() : nullptr) {
+    const std::vector<Step>& steps = own->branches[kThen];
+    if (std::ranges::adjacent_find(steps, RepeatsWrite) != steps.end())
+      return kRepeatedWriteLevel;
+  }
   if (IsOfPieces()) return kQueueLevel;
   // An older server has nothing that an extended read could miss.
   if (extension != nullptr && IsWrite()) {

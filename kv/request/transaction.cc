@@ -67,6 +67,8 @@ absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
       return invalid(status.message());
     }
     if (!step.IsWrite() || steps.size() == 1) continue;
+    const bool may_repeat = limits.extended && branch == kThen && n > 0;
+    if (may_repeat && RepeatsWrite(steps[n - 1], step)) continue;
     if (const auto [first, added] = written.emplace(step.key, n); !added) {
       return invalid(absl::StrCat(StepName(branch, first->second),
                                   " already writes this key; a list may write "
@@ -214,7 +216,8 @@ std::string Explain(Branch branch, const StepRejection& rejection) {
     case StepRejection::Reason::kResultTooLarge:
       return absl::StrCat(
           step, ": the values in the result exceed the limit of ",
-          kMaxTransactionResultBytes, " bytes; read fewer keys at once");
+          kMaxTransactionResultBytes,
+          " bytes; read fewer keys at once, and a larger hash with HSCAN");
     case StepRejection::Reason::kTooMuchData:
       break;
   }

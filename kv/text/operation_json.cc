@@ -7,6 +7,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "kv/collection/collection.h"
 #include "kv/text/json_fields.h"
 #include "kv/text/units.h"
 #include "kv/text/value_json.h"
@@ -160,6 +161,12 @@ absl::Status ParseOperation(const nlohmann::ordered_json& json,
   return status;
 }
 
+bool HasNamedType(const kv::Item& item) {
+  return kv::IsCollection(item.type) ||
+         (item.is_hash() &&
+          (item.value.empty() || item.value.size() > kv::kPageBytes));
+}
+
 void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
                    const char* type_field) {
   kv::ForEachAttribute(item, [&](kv::Option option, auto value) {
@@ -169,8 +176,7 @@ void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
     }
   });
   if (item.type == kv::ValueType::kLargeHash) (*object)["hash"] = true;
-  if (kv::IsCollection(item.type))
-    (*object)[type_field] = kv::NameOf(item.type);
+  if (HasNamedType(item)) (*object)[type_field] = kv::NameOf(item.type);
 }
 
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,

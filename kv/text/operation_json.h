@@ -33,6 +33,9 @@ absl::Status ReadOptions(const nlohmann::ordered_json& object, kv::Step* step);
 // is not checked.
 absl::Status ParseOperation(const nlohmann::ordered_json& json, kv::Step* step);
 
+// Whether JSON names its type: of a collection, and of a hash that Redis
+// commands would store as one. That hash has its value too, if it was read.
+bool HasNamedType(const kv::Item& item);
 // What the item has beside its value and version.
 void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
                    const char* type_field = "type");

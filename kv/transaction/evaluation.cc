@@ -9,7 +9,9 @@
 namespace kv739::kv {
 namespace {
 
-bool Holds(const Comparison& comparison, const StoredValue& value) {
+bool Holds(const Comparison& comparison, KeyStates keys) {
+  const StoredValue value =
+      keys(comparison.key, comparison.kind == Comparison::Kind::kValue).value;
   switch (comparison.kind) {
     case Comparison::Kind::kVersion:
       return value.version == comparison.number;
@@ -37,6 +39,7 @@ class ResultList {
     outcome_.results.push_back(std::move(result));
     return bytes_ <= kMaxTransactionResultBytes;
   }
+  const StepResult& back() const { return outcome_.results.back(); }
   BranchOutcome Take() { return std::move(outcome_); }
 
  private:
@@ -48,7 +51,7 @@ class ResultList {
 
 bool ComparisonsHold(const Transaction& part, KeyStates keys) {
   return absl::c_all_of(part.comparisons, [keys](const Comparison& comparison) {
-    return Holds(comparison, keys(comparison.key).value);
+    return Holds(comparison, keys);
   });
 }
 
@@ -58,8 +61,11 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
   Version next_version = first_version;
   for (size_t n = 0; n < steps.size(); ++n) {
     const Step& step = steps[n];
-    const auto [value, now] = keys(step.key);
+    auto [value, now, too_large] = keys(step.key, !step.IsWrite());
     StepResult result{{.version = value.version}, value.exists()};
+    // Of the writes that may be repeated, only an increment uses the value.
+    if (n > 0 && RepeatsWrite(steps[n - 1], step))
+      value = {next_version, results.back().value};
     if (step.IsWrite()) {
       Mutation mutation = Mutate(step.action, step.options, step.value, value);
       if (mutation.effect == Mutation::Effect::kReject) {
@@ -76,7 +82,7 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
     } else {
       result.item() = value.ItemAt(now).Copy();
     }
-    if (!results.Add(std::move(result))) {
+    if (too_large || !results.Add(std::move(result))) {
       return RejectedBranch(StepRejection::Reason::kResultTooLarge, n);
     }
   }

@@ -16,10 +16,13 @@ namespace kv739::kv {
 
 struct KeyState {
   StoredValue value;
-  Millis now = 0;  // the clock of its slot
+  Millis now = 0;          // the clock of its slot
+  bool too_large = false;  // a hash that the caller cannot get as one value
 };
-// The bytes of a value are valid only until the next call.
-using KeyStates = absl::FunctionRef<KeyState(absl::string_view key)>;
+// The bytes of a value are valid only until the next call. `shown`: they are
+// returned or compared, so a large hash may have to be joined.
+using KeyStates =
+    absl::FunctionRef<KeyState(absl::string_view key, bool shown)>;
 
 bool ComparisonsHold(const Transaction& part, KeyStates keys);
 // The writes get consecutive versions from `first_version` on.

@@ -1,7 +1,6 @@
 #include "kv/transaction/part_read.h"
 
 #include <algorithm>
-#include <list>
 #include <string>
 #include <vector>
 
@@ -12,6 +11,10 @@
 #include "raft/planted.h"
 
 namespace kv739::kv {
+
+// Enough for the comparisons and both branches, also if each fails at its end.
+constexpr size_t kMostJoinedBytes =
+    kMaxTransactionBytes + 5 * size_t{kMaxValueBytes};
 
 Visibility VisibilityOf(absl::string_view key, const StoredValue& value,
                         const Intents& intents, Millis applied_clock,
@@ -37,8 +40,6 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
   PartRead read;
   std::string data_key;
   size_t bytes = 0;
-  std::list<std::string> joined;
-  size_t joined_bytes = 0;
   for (size_t n = 0; n < keys.size(); ++n) {
     const absl::string_view key = keys[n].key;
     const Slot slot = SlotOf(function, key);
@@ -63,14 +64,6 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
       return read;
     }
     if (visibility == Visibility::kExpired) *value = {};
-    // Both branches together cannot return more.
-    if (time.joins_hashes && value->type == ValueType::kLargeHash &&
-        joined_bytes <= 2 * kMaxTransactionResultBytes) {
-      absl::Status status = JoinHash(*state.engine.NewView(), state.group, slot,
-                                     key, &*value, &joined.emplace_back());
-      if (!status.ok()) return status;
-      joined_bytes += joined.back().size();
-    }
     states[n] = {*value, now};
     // A missing key may have been created and deleted meanwhile.
     const Version version =
@@ -78,14 +71,27 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
     read.digest +=
         HashValue(key, {version, value->exists() ? "1" : "", value->expiry});
   }
+  std::string joined;
+  size_t joined_bytes = 0;
+  absl::Status status;
   read.outcome = EvaluatePart(
       part,
-      [&](absl::string_view key) {
+      [&](absl::string_view key, bool shown) {
         const auto at = absl::c_partition_point(
             keys, [key](const KeyUse& use) { return use.key < key; });
-        return states[at - keys.begin()];
+        KeyState one = states[at - keys.begin()];
+        if (shown && time.joins_hashes && joined_bytes <= kMostJoinedBytes &&
+            one.value.type == ValueType::kLargeHash) {
+          joined.clear();
+          status.Update(JoinHash(*state.engine.NewView(), state.group,
+                                 SlotOf(function, key), key, &one.value,
+                                 &joined));
+          joined_bytes += joined.size();
+        }
+        return one;
       },
       0);
+  if (!status.ok()) return status;
   return read;
 }
 

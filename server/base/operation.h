@@ -41,7 +41,8 @@ struct Operation : kv::Request {
   bool adds_data = false;  // so a full disk rejects it
   // Of transactions and of the entries that replica tasks request.
   bool sets_expiry = false;
-  uint32_t weight = 1;  // kv::Command::weight
+  bool joins_hashes = false;  // kv::Command::joins_hashes, only of IsOwn()
+  uint32_t weight = 1;        // kv::Command::weight
   // The disk space that a write holds, and what it needed when it was last
   // measured; see GroupCredit.
   int64_t most_bytes = 0;

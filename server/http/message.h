@@ -24,6 +24,7 @@ struct Request {
   std::string path;    // as it was sent, without the query
   std::string query;   // behind the '?'
   std::string body;
+  bool is_head = false;
   bool accepts_gzip = false;
   std::string client;  // its address, numeric and without a port
   std::string local;   // the address of this machine that it connected to

@@ -86,6 +86,7 @@ void RequestParser::ReadHead(Request* request) {
   const auto [path, query] = SplitTarget(View(head.target()));
   request->method =
       is_head_request() ? "GET" : std::string(View(head.method_string()));
+  request->is_head = is_head_request();
   request->path = std::string(path);
   request->query = std::string(query);
   Headers& headers = request->headers;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/container/inlined_vector.h"
+#include "kv/joined_hash.h"
 #include "kv/most_bytes.h"
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
@@ -26,9 +27,12 @@ GroupCredit::Verdict GroupCredit::TryHold(const kv::Command& command,
     if (unapplied_ > 0 || replica_.core->applied() < LastIndex()) {
       return Verdict::kAfterOthers;
     }
-    const auto stored = [this](absl::string_view key) {
+    const auto stored = [this, write](absl::string_view key) {
       const absl::StatusOr<kv::Value> value = replica_.machine->Get(key);
-      return value.ok() ? value->value.size() : kv::kMaxValueBytes;
+      if (!value.ok()) return size_t{kv::kMaxValueBytes};
+      return !write->extension && kv::MayJoinHash(value->type, value->value)
+                 ? kv::kMaxValueBytes
+                 : value->value.size();
     };
     write->exact_bytes = static_cast<int64_t>(
         kv::MostBytes(command, stored, write->As<kv::Transaction>()));

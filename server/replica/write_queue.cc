@@ -7,6 +7,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "kv/most_bytes.h"
+#include "kv/request/hash_roots.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/replica/loop_context.h"
@@ -172,9 +173,14 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
   commands.reserve(writes.size());
   const uint64_t wall = replica_.clock->WallMillis();
   const bool owners = SessionsHaveOwners();
+  const bool joins = replica_.maps->Get()->feature_level >= kv::kJoinLevel;
   for (const Operation& operation : writes) {
     kv::Command& command =
         commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
+    command.joins_hashes = operation.IsOwn()
+                               ? operation.joins_hashes
+                               : joins && operation.extension == nullptr &&
+                                     kv::TakesSession(command.op);
     if (kv::IsTimed(command.op)) [[unlikely]] {
       command.now = now;
       command.weight = operation.weight;

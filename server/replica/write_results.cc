@@ -79,8 +79,8 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
   return reply;
 }
 
-// The log returns the root of a large hash. Its pages are still there, because
-// the leader deletes unused ones with a later entry.
+// Below kv::kJoinLevel, the log returns the root of a large hash. Its pages are
+// still there, because the leader deletes unused ones with a later entry.
 void JoinHashesOfWrite(const kv::StateReader& machine, const raft::Entry& entry,
                        const Operation& write, bool is_retry,
                        kv::Result* reply) {

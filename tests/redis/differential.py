@@ -46,6 +46,36 @@ DOCUMENTED: dict[str, tuple[str, str]] = {
 }
 
 
+MANY_KEYS = 2500  # a page has 1,000
+LIST = "local keys = redis.call('keys', ARGV[1]) "
+SCAN = """local keys, cursor = {}, '0' repeat
+    local page = redis.call('scan', cursor, 'match', ARGV[1], 'count', 500, unpack(ARGV, 2))
+    for _, key in ipairs(page[2]) do keys[#keys + 1] = key end
+    cursor = page[1] until cursor == '0' """
+SORTED = "table.sort(keys) return keys"
+CLEAR = "for _, key in ipairs(keys) do redis.call('del', key) end return #keys"
+WRITE = "redis.call('del', 'k:1') redis.call('set', 'k:2', 2) redis.call('sadd', 'k:own', 1) "
+
+
+def on_all_keys(database: int) -> list[Step]:
+    """Scripts list more keys than a page holds: alone, in a pipeline, and in MULTI."""
+    def script(source: str, *words: str) -> sequences.Command:
+        return command("EVAL", source, 0, *(words or ["k:*"]))
+
+    fill = command("MSET", *(word for n in range(MANY_KEYS) for word in (f"k:{n}", n)))
+    writes = [command("SET", "k:new", 1), command("SET", "other", 1), command("DEL", "k:0")]
+    pipelines = [[command("SELECT", database)]]
+    for keys in LIST, SCAN:
+        pipelines += [
+            [fill], [script(keys + SORTED)], [script(keys + SORTED, "*7")],
+            [*writes, script(keys + SORTED)], [script(WRITE + keys + SORTED)],
+            [command("DEL", "k:new", "k:own")],
+            [command("MULTI"), *writes, script(WRITE + keys + CLEAR), script(keys + SORTED, "*"),
+             command("EXEC")], [command("DBSIZE")]]
+    pipelines += [[fill], [script(WRITE + SCAN + SORTED, "*", "type", "set")]]
+    return [Step(0, commands) for commands in pipelines]
+
+
 def generate(seed: int) -> list[sequences.Episode]:
     return sequences.Generator(seed, int(time.time())).sequence(EPISODES)
 
@@ -73,6 +103,11 @@ class Differential(unittest.TestCase):
                 with self.subTest(name):
                     self.assertEqual(repr(Peer(ports).play(steps)[-1])[:len(reply)], reply)
                     self.assertNotEqual(repr(reference.play(steps)[-1])[:len(reply)], reply)
+            for database in 0, 1:
+                with self.subTest("more keys than a page holds", database=database):
+                    steps = on_all_keys(database)
+                    self.assertIsNone(comparison.compare(reference, Peer(ports), steps))
+            self.check_rejections(ports[0])
             failures = []
             for seed in range(OPTIONS.first_seed, OPTIONS.first_seed + OPTIONS.seeds):
                 first = seed % len(ports)
@@ -83,6 +118,18 @@ class Differential(unittest.TestCase):
                 if len(failures) == OPTIONS.max_failures:
                     break
             self.assertEqual(failures, [], "seeds with differences")
+
+    def check_rejections(self, port: int) -> None:
+        """Where a command on all keys is not allowed, it fails as a whole and has no effect."""
+        with resp.Connection(port) as connection:
+            connection.call("SELECT", 1)  # on_all_keys() has filled it
+            for line in "KEYS *", "SCAN 0", "DBSIZE", "FLUSHDB", "FLUSHALL":
+                replies = connection.pipeline(["MULTI"], ["DEL", "k:2"], line.split(), ["EXEC"])
+                self.assertEqual(replies[-1].code, "EXECABORT", line)
+            for name in "DBSIZE", "FLUSHDB", "FLUSHALL":
+                reply = connection.call("EVAL", f"redis.call('{name}')", 0)
+                self.assertIn("not allowed", reply.text)
+            self.assertEqual(connection.call("DBSIZE"), MANY_KEYS + 1)
 
 
 @dataclasses.dataclass

@@ -84,6 +84,51 @@ class LargeHashes(unittest.TestCase):
             self.store("write")
             self.check(write(), is_read=False)
 
+    def test_a_transaction_across_groups_takes_and_compares_hashes(self) -> None:
+        operation, keys = self.kv739.Operation, [f"take/{n}" for n in range(8)]  # in both groups
+        for key in keys:
+            self.store(key)
+        unchanged = [self.kv739.Compare.value(key, self.client.get(key)) for key in keys]
+        taken = self.client.transaction(
+            unchanged, [*map(operation.get, keys), *map(operation.delete, keys)])
+        self.assertTrue(taken.succeeded)
+        for answer in taken.results[:len(keys)]:
+            self.check(answer)
+        self.assertEqual(self.redis.call("EXISTS", *keys), 0)
+
+    def test_hashes_that_exceed_a_result_are_not_taken(self) -> None:
+        operation, keys = self.kv739.Operation, [f"large/{n}" for n in range(8)]
+        for key in keys:
+            self.redis.call("HSET", key, "f", b"v" * 600_000)
+        for other in keys[1:]:  # in the same group or the other
+            pair = [keys[0], other]
+            with self.assertRaisesRegex(self.kv739.Error, "nothing was written"):
+                self.client.transaction(
+                    then=[*map(operation.get, pair), *map(operation.delete, pair)])
+        self.assertEqual(self.redis.call("EXISTS", *keys), len(keys))
+
+    def test_json_has_the_names_of_a_value_and_of_a_collection(self) -> None:
+        def http(route: str, body: Any = None) -> Any:
+            request = urllib.request.Request(self.url + route, body and json.dumps(body).encode(),
+                                             {"Content-Type": "application/json"})
+            with urllib.request.urlopen(request) as response:
+                return json.load(response)
+
+        self.store("json")
+        got, scanned = (json.loads(self.cluster.kv739("--json", verb, "json").stdout)
+                        for verb in ("get", "scan"))
+        page = json.loads(self.cluster.kv739("--json", "get", "--elements", "json").stdout)
+        for name in "size", "offset", "elements":
+            self.assertEqual(got[name], page[name])
+        get = [{"op": "get", "key": "json"}]
+        event = http("watch?prefix=json&list=true")["events"][0]
+        for item in (got, scanned, http("range?prefix=json")["entries"][0],
+                     http("batch", {"operations": get})["results"][0],
+                     http("txn", {"then": get})["results"][0],
+                     event | {"type": event["value_type"]}):
+            self.assertEqual((item["type"], item["hash"], decode(item["value"].encode())),
+                             ("hash", True, FIELDS))
+
     def test_only_the_newest_event_has_the_fields(self) -> None:
         self.store("watch")
         with self.client.watch("watch", list=True) as watch:
@@ -105,6 +150,14 @@ class LargeHashes(unittest.TestCase):
         for read in lambda: self.client.get("huge"), lambda: self.client.transaction(then=[get]):
             self.assertRaisesRegex(self.kv739.Error, "HSCAN", read)
         self.assertRaises(urllib.error.HTTPError, urllib.request.urlopen, self.url + "kv/huge")
+        with urllib.request.urlopen(
+                urllib.request.Request(self.url + "kv/huge", method="HEAD")) as response:
+            self.assertIn("ETag", response.headers)
+        for method in "DELETE", "PUT":
+            self.assertRaises(urllib.error.HTTPError, urllib.request.urlopen,
+                              urllib.request.Request(self.url + "kv/huge?old=true", method=method))
+        with self.assertRaisesRegex(self.kv739.Error, "nothing was written"):
+            self.client.transaction(then=[get, self.kv739.Operation.delete("huge")])
         self.assertEqual(self.cluster.kv739("get", "-o", "raw", "huge", may_fail=True).stdout, "")
         self.assertEqual(json.loads(self.cluster.kv739("--json", "get", "huge").stdout)["size"], 2)
         self.cluster.kv739("ttl", "huge")
@@ -112,6 +165,9 @@ class LargeHashes(unittest.TestCase):
         self.assertEqual((listed.value, listed.is_hash), (b"", True))
         self.redis.call("HSET", "huge", "b", b"b" * (512_000 - 11))
         self.assertEqual(len(self.client.get("huge")), 1_024_000)
+        self.redis.call("HSET", "huge", "c", "c")
+        deleted = json.loads(self.cluster.kv739("--json", "del", "huge").stdout)
+        self.assertTrue(deleted["existed"] and deleted["old_value_omitted"])
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
@@ -63,6 +64,7 @@ ModelOutcome Evaluate(const kv::Transaction& transaction, ModelValues values) {
     if (!ComparisonHolds(comparison, values(comparison.key)))
       outcome.branch = kv::kElse;
   }
+  std::map<std::string, ModelValue> counters;  // that were incremented so far
   for (const kv::Step& step : transaction.branches[outcome.branch]) {
     const ModelValue& value = values(step.key);
     kv::StepResult& result = outcome.results.emplace_back();
@@ -78,7 +80,9 @@ ModelOutcome Evaluate(const kv::Transaction& transaction, ModelValues values) {
       outcome.code = kv::Code::kWrongType;
       break;
     } else if (step.action == kv::Action::kIncrement) {
-      outcome.code = Incremented(step, value, &result.value);
+      ModelValue& counter = counters.try_emplace(step.key, value).first->second;
+      outcome.code = Incremented(step, counter, &result.value);
+      counter = {1, result.value};
       if (outcome.code != kv::Code::kOk) break;
     }
   }

@@ -213,8 +213,12 @@ void Model::Follow(LogFollower* log, const Committed& next) {
         HasIntent(*log, name, true))
       continue;
     const kv::Millis ttl = std::exchange(key.pending_ttl, 0);
-    key.history.back().after.expiry =
-        ClockOfSlot(*log, key.slot, machine.clock().now) + ttl;
+    const kv::Millis now = ClockOfSlot(*log, key.slot, machine.clock().now);
+    // A transaction may have written the key several times.
+    for (auto change = key.history.rbegin();
+         change->step == key.history.back().step; ++change) {
+      if (change->ttl != 0) change->after.expiry = now + change->ttl;
+    }
     key.lives_until =
         next.proposed_at + ttl * 1000 / fastest_rate_ * kMillisecond;
   }
@@ -469,7 +473,8 @@ void Model::Change(const kv::Step& write, const kv::StepResult& result) {
       })) {
     Fail(absl::StrCat("P17 the versions of ", write.key, " fall"));
   }
-  key.pending_ttl = change.ttl = ttl;
+  if (ttl != 0 || key.history.back().step != step_) key.pending_ttl = ttl;
+  change.ttl = ttl;
   key.history.push_back(std::move(change));
 }
 

@@ -18,6 +18,7 @@
 #include "client/command/keys/deletion.h"
 #include "client/command/keys/elements.h"
 #include "client/command/keys/listing.h"
+#include "kv/request/hash_value.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/text.h"
 #include "kv/text/value_json.h"
@@ -257,6 +258,8 @@ std::string WriteText(const char* done, const KeyResult& r) {
   constexpr size_t kShown = 60;
   const std::string text = absl::StrCat(done, ", version ", r.version);
   if (!r.value) return text + ", new key";
+  if (r.item.is_hash() && r.value->empty())
+    return text + ", old value is a hash that is too large to return";
   // Cutting in the middle of a character shows its bytes escaped.
   return absl::StrCat(text, ", old value of ", Count(r.value->size(), "byte"),
                       ": ", Escape(r.value->substr(0, kShown)),
@@ -266,8 +269,20 @@ std::string WriteText(const char* done, const KeyResult& r) {
 Json WriteJson(const KeyArguments& a, const KeyResult& r, const char* flag) {
   Json json = {{"key", ValueJson(a.key)}, {flag, r.code == 0}};
   if (r.value) json["old_value"] = ValueJson(*r.value);
+  if (r.item.is_hash() && r.value == "") json["old_value_omitted"] = true;
   json["version"] = r.version;
   return json;
+}
+
+// The first fields of an encoded hash, with the names of ShowElements().
+void AddFields(absl::string_view hash, uint64_t count, Json* json) {
+  Json elements = Json::array();
+  uint64_t size = 0;
+  kv::VisitHash(hash, [&](absl::string_view field, absl::string_view value) {
+    if (size++ >= count) return;
+    elements.push_back(Json::array({ValueJson(field), ValueJson(value)}));
+  });
+  json->update({{"size", size}, {"offset", 0}, {"elements", elements}});
 }
 
 int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
@@ -281,13 +296,14 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
     json["version"] = r.version;
     AddAttributes(r.item, &json);
     json.erase("expiry");
+    if (HasNamedType(r.item)) AddFields(*r.value, a.elements.count, &json);
     context.Print(json);
     return kOk;
   }
   if (r.item.is_hash() && (a.verbose || context.io.out_terminal)) {
     context.io.err << "kv739: " << Escape(a.key)
                    << " holds a hash, shown here in its stored form; read its "
-                      "fields with the Redis command HGETALL"
+                      "fields with --elements or the Redis command HGETALL"
                    << std::endl;
   }
   if (a.several) {

@@ -11,6 +11,7 @@
 #include "client/command/base/walk.h"
 #include "client/command/transfer/encoder.h"
 #include "kv/base/key_prefix.h"
+#include "kv/text/operation_json.h"
 
 namespace kv739::command {
 namespace {
@@ -70,9 +71,10 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
   if (context_.options.json) {
     std::string line = R"({"key":)";
     transfer::AppendJsonBytes(entry.key, &line);
-    if (is_collection) {
+    if (HasNamedType(entry)) {
       absl::StrAppend(&line, R"(,"type":")", kv::NameOf(entry.type), "\"");
-    } else if (with_values) {
+    }
+    if (!is_collection && with_values) {
       line += R"(,"value":)";
       transfer::AppendJsonBytes(entry.value, &line);
     }

@@ -129,6 +129,12 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   bool end_object() override {
     if (depth_ == 2 && !decoded_) return Unexpected();
     if (--depth_ > 0) return true;
+    // A listing names the type of a large hash beside its value.
+    if (seen_[kType] && seen_[kHash] && seen_[kValue] &&
+        record_->type <= kv::ValueType::kLargeHash) {
+      record_->type = kv::ValueType::kHash;
+      seen_[kType] = false;
+    }
     if (seen_[kType] || seen_[kElements] || seen_[kOffset] || seen_[kMore] ||
         seen_[kLastId]) {
       return (seen_[kKey] && seen_[kType] && seen_[kElements] &&

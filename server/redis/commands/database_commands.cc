@@ -48,8 +48,9 @@ class KeysCall : public DatabaseWalk {
                        "SCAN, or retry later"));
       return false;
     }
-    if (!at_end() && !keys_.overflowed() && !IsClientGone()) return true;
-    Answer();
+    const bool ends = at_end() || keys_.overflowed();
+    if (!ends && !IsClientGone()) return true;
+    ends ? Answer() : Fail(kv::Failure(kv::Code::kClosed, "client is gone"));
     return false;
   }
 

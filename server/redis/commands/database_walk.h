@@ -77,8 +77,10 @@ class DatabaseWalk : public std::enable_shared_from_this<DatabaseWalk> {
   void Finish(std::string reply);
 
   const KeyScope& scope() const { return scope_; }
+  // The call of a script has no connection, and its id is 0.
   bool IsClientGone() const {
-    return !services().clients.contains(context_.client->id);
+    const uint64_t id = context_.client->id;
+    return id != 0 && !services().clients.contains(id);
   }
   Protocol protocol() const { return protocol_; }
   Services& services() const { return *context_.services; }

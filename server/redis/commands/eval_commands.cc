@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/permissions.h"
+#include "server/redis/commands/scan_command.h"
 #include "server/redis/commands/subcommand.h"
 #include "server/redis/workspace/evaluation.h"
 #include "server/redis/workspace/key_context.h"
@@ -52,14 +53,19 @@ std::string CheckScriptCall(const KeyContext& eval, const Command* command,
                              });
 }
 
+// A run that will be discarded must not see an invented value.
+std::string UnlessInterrupted(const KeyContext& eval, std::string reply) {
+  if (eval.keys().missing().empty() && eval.pass().abort.empty()) return reply;
+  return EncodeError("ERR the script was interrupted");
+}
+
 std::string RunScriptCall(KeyContext& eval, Arguments arguments,
                           Protocol protocol) {
   const Command* const command = FindCommand(arguments[0]);
   const std::string error = CheckScriptCall(eval, command, arguments);
   if (!error.empty()) return EncodeError(error);
   if (command->on_keys == nullptr) {
-    return eval.pass().scripts->ListKeys(std::move(arguments),
-                                         eval.call().database);
+    return UnlessInterrupted(eval, ListKeysInScript(eval, arguments));
   }
   const Call call = command->CallWith(std::move(arguments),
                                       eval.call().database, eval.Random());
@@ -74,11 +80,7 @@ std::string RunScriptCall(KeyContext& eval, Arguments arguments,
     });
   }
   context.Run();
-  // Its run will be discarded, and must not see an invented value.
-  if (!eval.keys().missing().empty() || !eval.pass().abort.empty()) {
-    return EncodeError("ERR the script was interrupted");
-  }
-  return reply.Take();
+  return UnlessInterrupted(eval, reply.Take());
 }
 
 void RunEval(KeyContext& c) {

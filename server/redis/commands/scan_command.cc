@@ -10,9 +10,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "server/redis/commands/database_walk.h"
 #include "server/redis/commands/scan_positions.h"
 #include "server/redis/protocol/pattern.h"
+#include "server/redis/protocol/reply_reader.h"
+#include "server/redis/workspace/key_context.h"
 
 namespace kv739::redis {
 namespace {
@@ -39,6 +42,10 @@ struct ScanArguments {
   std::string pattern = "*";
   size_t count = 10;
   std::optional<std::string> type;
+
+  bool Wants(kv::ValueType found) const {
+    return !type || absl::EqualsIgnoreCase(*type, kv::NameOf(found));
+  }
 };
 
 absl::StatusOr<ScanArguments> ParseScanArguments(const Arguments& arguments) {
@@ -148,9 +155,7 @@ class ScanCall : public DatabaseWalk {
     for (const kv::ScanPage::Entry& entry : entries) {
       const absl::string_view key =
           absl::string_view(entry.key).substr(key_start_);
-      const char* const type = kv::NameOf(entry.type);
-      if ((!scan_.type || absl::EqualsIgnoreCase(*scan_.type, type)) &&
-          pattern_.Matches(key)) {
+      if (scan_.Wants(entry.type) && pattern_.Matches(key)) {
         keys_.Bulk(key);
         ++matches_;
       }
@@ -195,6 +200,42 @@ void ScanCommand(ClusterContext context) {
   std::make_shared<ScanCall>(std::move(context), database, *std::move(scan),
                              *std::move(pattern))
       ->Run();
+}
+
+std::string ListKeysInScript(KeyContext& eval, const Arguments& arguments) {
+  const Database database = eval.call().database;
+  std::string stored = eval.pass().scripts->ListKeys(arguments, database);
+  absl::string_view rest = stored;
+  ReplyElement element;
+  if (!ReadReplyElement(&rest, &element) || element.type != '*') return stored;
+  Reply reply(Protocol::kResp2);
+  ScanArguments scan{.pattern = arguments[1]};
+  if (absl::EqualsIgnoreCase(arguments[0], "scan")) {
+    scan = *ParseScanArguments(arguments);
+    ReadReplyElement(&rest, &element);
+    reply.Array(2);
+    reply.Bulk(element.text);  // the cursor
+    ReadReplyElement(&rest, &element);
+  }
+  const KeyScope scope = KeyScope::Of(database);
+  std::vector<absl::string_view> names;
+  if (scan.cursor == 0) {
+    Pattern pattern = *Pattern::Parse(scan.pattern);
+    names = eval.keys().CreatedKeys([&](auto key, kv::ValueType type) {
+      return !scope.Hides(key) && absl::ConsumePrefix(&key, scope.prefix) &&
+             scan.Wants(type) && pattern.Matches(key);
+    });
+    for (absl::string_view& name : names)
+      name.remove_prefix(scope.prefix.size());
+  }
+  while (ReadReplyElement(&rest, &element)) {
+    if (!eval.keys().IsCreatedOrDeleted(StoredKey(database, element.text))) {
+      names.push_back(element.text);
+    }
+  }
+  reply.Array(names.size());
+  for (const absl::string_view name : names) reply.Bulk(name);
+  return reply.Take();
 }
 
 }  // namespace kv739::redis

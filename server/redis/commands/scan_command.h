@@ -11,6 +11,10 @@ namespace kv739::redis {
 
 void ScanCommand(ClusterContext context);
 
+// KEYS or SCAN in a script: the stored keys, corrected by the writes that its
+// batch has yet to commit. Returns the encoded reply.
+std::string ListKeysInScript(KeyContext& eval, const Arguments& arguments);
+
 }  // namespace kv739::redis
 
 #endif  // KV739_SERVER_REDIS_COMMANDS_SCAN_COMMAND_H_

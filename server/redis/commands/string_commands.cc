@@ -84,7 +84,7 @@ void SetString(KeyContext& c, const std::string& bytes,
   }
   if (!writes) return;
   if (options.keep_ttl) {
-    c.keys().Modify(key) = {bytes};
+    c.keys().Modify(key, /*in_part=*/false) = {bytes};
   } else if (ttl_ms == 0) {
     c.keys().Delete(key);
   } else {

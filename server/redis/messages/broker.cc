@@ -200,7 +200,10 @@ void Broker::Ask(Query query, Answered done) {
   query.id = ++last_query_;
   queries_[query.id] = {.counts = *std::move(own), .done = std::move(done)};
   // A position tells clusters with either slot function where the pages are.
-  std::string from = kv::PageKey(kv::kMessagesOwner, kv::kPresenceId, 0);
+  FindServers(query, kv::PageKey(kv::kMessagesOwner, kv::kPresenceId, 0));
+}
+
+void Broker::FindServers(const Query& query, const std::string& from) {
   kv::Request scan =
       kv::ScanPageRequest({.slot = kv::HashSlotOf(from),
                            .from = from,
@@ -221,6 +224,9 @@ void Broker::Ask(Query query, Answered done) {
           if (kv::IsPageKey(entry.key) && server != server_id_)
             servers.insert(server);
         }
+        // A page also ends before a server whose presence is about to expire.
+        if (!result.page->next_from.empty())
+          return FindServers(query, result.page->next_from);
         if (servers.empty()) return EndQuery(query.id, "");
         Listen([this, query](std::string error) {
           error.empty() ? SendQuery(query)

@@ -54,6 +54,7 @@ class Broker {
   void OnRecord(const MessageRecord& record);
   // None if that takes too long.
   std::optional<Subscriptions::Counts> CountsFor(const Query& query);
+  void FindServers(const Query& query, const std::string& from);
   void SendQuery(const Query& query);
   void OnAnswer(const QueryAnswer& answer);
   void EndQuery(uint64_t id, std::string error);

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "server/redis/script/reply_reader.h"
+#include "server/redis/protocol/reply_reader.h"
 
 namespace kv739::redis {
 namespace {

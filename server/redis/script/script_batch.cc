@@ -14,7 +14,7 @@
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/services.h"
 #include "server/redis/messages/records.h"
-#include "server/redis/script/reply_reader.h"
+#include "server/redis/protocol/reply_reader.h"
 #include "server/redis/script/script_messages.h"
 
 namespace kv739::redis {

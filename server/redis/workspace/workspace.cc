@@ -203,8 +203,26 @@ void Workspace::BeginChange(Entry& entry) {
   last_written_ = &entry;
 }
 
-void Workspace::Replace(Entry& entry, std::optional<Value> value,
+// Precedes each change of a value. The event of a collection has no value. To
+// log a large value again for each small change would multiply the disk's work.
+void Workspace::KeepEarlierWrite(Item& item, bool in_part) {
+  Entry& entry = item.second;
+  const bool was_in_part = std::exchange(entry.changed_in_part, in_part);
+  if (std::exchange(entry.changed_by, job_) == job_ ||
+      entry.change <= Change::kTouch || !repeats_writes_ ||
+      (entry.written && kv::IsCollection(entry.written->type)) ||
+      (was_in_part && BytesOfValue(entry.written) > kv::kPageBytes)) {
+    return;
+  }
+  const kv::Step& step = entry.earlier.emplace_back(WriteOf(item));
+  page_bytes_ += sizeof step + step.key.size() + step.value.size();
+  entry.lowest = entry.highest = entry.earlier_sum = entry.sum;
+}
+
+void Workspace::Replace(Item& item, std::optional<Value> value,
                         kv::Millis ttl_ms) {
+  Entry& entry = item.second;
+  KeepEarlierWrite(item, /*in_part=*/false);
   DropCollection(entry);
   // No increment will run whose result would tell the old value.
   if (entry.change == Change::kIncrement) entry.wants_value = true;
@@ -215,17 +233,18 @@ void Workspace::Replace(Entry& entry, std::optional<Value> value,
 }
 
 void Workspace::Put(absl::string_view key, Value value, kv::Millis ttl_ms) {
-  Replace(Find(key).second, std::move(value), ttl_ms);
+  Replace(Find(key), std::move(value), ttl_ms);
 }
 
-Value& Workspace::Modify(absl::string_view key) {
+Value& Workspace::Modify(absl::string_view key, bool in_part) {
   Item& item = Find(key);
   Entry& entry = item.second;
   const Value* const current = Current(item);
+  KeepEarlierWrite(item, in_part);
   DropCollection(entry);
   BeginChange(entry);
   if (current == nullptr) {
-    Replace(entry, Value(), 0);
+    Replace(item, Value(), 0);
   } else if (entry.change != Change::kReplace) {
     entry.change = Change::kReplace;
     entry.written = *current;
@@ -237,7 +256,7 @@ void Workspace::Delete(absl::string_view key) {
   if (key.empty()) return;
   Item& item = Find(key);
   if (CanDefer(item.second) || Current(item) != nullptr) {
-    Replace(item.second, std::nullopt, 0);
+    Replace(item, std::nullopt, 0);
   }
 }
 
@@ -252,7 +271,8 @@ void Workspace::SetTtl(absl::string_view key, kv::Millis ttl_ms) {
 }
 
 bool Workspace::DeferIncrement(absl::string_view key, int64_t delta) {
-  Entry& entry = Find(key, /*to_increment=*/true).second;
+  Item& item = Find(key, /*to_increment=*/true);
+  Entry& entry = item.second;
   const auto is_small = [](int64_t number) {
     return number > -kMaxDeferredSum && number < kMaxDeferredSum;
   };
@@ -260,6 +280,7 @@ bool Workspace::DeferIncrement(absl::string_view key, int64_t delta) {
       (entry.change != Change::kNone && entry.change != Change::kIncrement)) {
     return false;
   }
+  KeepEarlierWrite(item, /*in_part=*/false);
   entry.change = Change::kIncrement;
   entry.sum += delta;
   entry.lowest = std::min(entry.lowest, entry.sum);
@@ -278,6 +299,7 @@ bool Workspace::DeferAppend(absl::string_view key, absl::string_view bytes) {
   }
   BeginChange(entry);
   entry.change = Change::kAppend;
+  entry.changed_by = job_;
   if (!entry.written) entry.written.emplace();
   absl::StrAppend(&entry.written->string, bytes);
   entry.wants_value = has_deferred_ = true;  // the reply is the new length
@@ -335,6 +357,29 @@ kv::Version Workspace::VersionOf(absl::string_view key) {
   return state == nullptr ? 0 : state->version;
 }
 
+std::vector<absl::string_view> Workspace::CreatedKeys(
+    absl::FunctionRef<bool(absl::string_view, kv::ValueType)> wanted) {
+  std::vector<absl::string_view> keys;
+  for (const Item* const item : order_) {
+    const std::optional<Value>& value = item->second.written;
+    if (!value || !wanted(item->first, value->type)) continue;
+    keys.push_back(item->first);
+    Fetch(Find(item->first));
+  }
+  AwaitPages();
+  std::erase_if(keys, [this](auto key) { return !IsCreatedOrDeleted(key); });
+  return keys;
+}
+
+bool Workspace::IsCreatedOrDeleted(absl::string_view key) const {
+  const auto found = entries_.find(key);
+  if (found == entries_.end()) return false;
+  const Entry& entry = found->second;
+  return entry.change == Change::kReplace &&
+         (!entry.written ||
+          (entry.fetched != nullptr && !entry.fetched->value));
+}
+
 void Workspace::Publish(absl::string_view record) {
   if (messages_.empty() ||
       messages_.back().size() + record.size() > kv::kMaxValueBytes) {
@@ -376,7 +421,7 @@ kv::Step Workspace::WriteOf(const Item& item) {
       break;
     case Change::kIncrement:
       step.action = kv::Action::kIncrement;
-      step.options.Set(Option::kDelta, entry.sum);
+      step.options.Set(Option::kDelta, entry.sum - entry.earlier_sum);
       // None of the merged increments may overflow.
       if (entry.lowest < entry.sum) {
         step.options.Set(Option::kMin, INT64_MIN + (entry.sum - entry.lowest));
@@ -418,6 +463,7 @@ kv::Transaction Workspace::MakeTransaction() const {
           {Kind::kExpiry, key, entry.fetched->expiry});
     }
     if (entry.NeedsGet()) steps.push_back({kv::Action::kGet, key});
+    steps.insert(steps.end(), entry.earlier.begin(), entry.earlier.end());
     if (entry.change != Change::kNone) steps.push_back(WriteOf(*item));
   }
   for (const Item* const item : order_) {
@@ -440,6 +486,7 @@ void Workspace::AddResults(std::vector<kv::StepResult> results,
     const auto& [key, entry] = *item;
     if (entry.NeedsGet()) (*states)[key] = KeyState::Of(std::move(*result++));
     if (entry.change == Change::kNone) continue;
+    result += std::ssize(entry.earlier);
     const kv::StepResult& written = *result++;
     if (entry.NeedsGet() || entry.fetched != nullptr || !written.found)
       continue;

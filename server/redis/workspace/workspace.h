@@ -43,6 +43,7 @@ class Workspace final : private kv::PageSource {
         options_(*options),
         max_keys_(options->max_keys()),
         max_bytes_(options->max_written_bytes()),
+        repeats_writes_(options->HasLevel(kv::kRepeatedWriteLevel)),
         max_busy_(options->timeout) {}
 
   // ---- for commands; pointers are valid until the key is written ----
@@ -63,8 +64,8 @@ class Workspace final : private kv::PageSource {
 
   void Put(absl::string_view key, Value value, kv::Millis ttl_ms = 0);
   // For a change in place, which keeps the time to live. A missing key becomes
-  // an empty string.
-  Value& Modify(absl::string_view key);
+  // an empty string. `in_part` is false if the caller replaces all of it.
+  Value& Modify(absl::string_view key, bool in_part = true);
   void Delete(absl::string_view key);
   // Does nothing to a missing key. 0 removes the time to live.
   void SetTtl(absl::string_view key, kv::Millis ttl_ms);
@@ -77,6 +78,11 @@ class Workspace final : private kv::PageSource {
   kv::Collection* Open(absl::string_view key, kv::ValueType type,
                        uint64_t random);
   kv::Version VersionOf(absl::string_view key);  // as it was read
+  // For KEYS and SCAN, which list the keys as they were before this batch. Of
+  // the keys that are `wanted`, it returns those that the batch has created.
+  std::vector<absl::string_view> CreatedKeys(
+      absl::FunctionRef<bool(absl::string_view, kv::ValueType)> wanted);
+  bool IsCreatedOrDeleted(absl::string_view key) const;
   // A record of kv::kMessagesId, of at most kv::kMaxValueBytes.
   void Publish(absl::string_view record);
   // Each key that the command reads counts once in `lookups`, if that is given.
@@ -145,6 +151,9 @@ class Workspace final : private kv::PageSource {
     Change change = Change::kNone;
     std::optional<Value> written;
     std::optional<kv::Millis> ttl_ms;  // none: it stays
+    std::vector<kv::Step> earlier;     // writes of earlier jobs, for watchers
+    size_t changed_by = 0;  // the job that has made the current value
+    bool changed_in_part = false;
     // Of the current value. A `written` root has its bytes only here.
     std::unique_ptr<kv::Collection> collection;
     size_t page_bytes = 0;  // its part of `page_bytes_`
@@ -158,6 +167,7 @@ class Workspace final : private kv::PageSource {
     size_t last_command = 0;  // that has counted it
     // Of kIncrement: the sum of the deltas, and the extremes on the way.
     int64_t sum = 0;
+    int64_t earlier_sum = 0;  // its part in `earlier`
     int64_t lowest = 0;
     int64_t highest = 0;
 
@@ -180,7 +190,8 @@ class Workspace final : private kv::PageSource {
   void DropCollection(Entry& entry);
   const Value* Current(Item& item);  // counts the lookup
   const Value* ValueOf(Item& item);
-  void Replace(Entry& entry, std::optional<Value> value, kv::Millis ttl_ms);
+  void Replace(Item& item, std::optional<Value> value, kv::Millis ttl_ms);
+  void KeepEarlierWrite(Item& item, bool in_part);
   void BeginChange(Entry& entry);
   static kv::Step WriteOf(const Item& item);
 
@@ -189,6 +200,7 @@ class Workspace final : private kv::PageSource {
   const EngineOptions& options_;
   const size_t max_keys_;
   const size_t max_bytes_;
+  const bool repeats_writes_;
   absl::Duration max_busy_;
   absl::AnyInvocable<bool()> loader_;
   absl::AnyInvocable<const KeyState*(const std::string&)> page_reader_;
@@ -209,7 +221,7 @@ class Workspace final : private kv::PageSource {
   std::vector<std::string> messages_;
   std::string fault_;
   size_t key_bytes_ = 0;   // that the keys can take in the transaction
-  size_t page_bytes_ = 0;  // of pages, roots and messages
+  size_t page_bytes_ = 0;  // of pages, roots, messages and earlier writes
   bool has_deferred_ = false;
   // The caller of Modify() may still change the size of the last written value.
   const Entry* last_written_ = nullptr;

@@ -286,7 +286,8 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
       .timeout_ms =
           (run->deadline_nanos - std::min(now, run->deadline_nanos)) / kMilli,
-      .joins_hashes = run->joins_hashes(),
+      .joins_hashes = run->only_reads ? run->joins_hashes()
+                                      : run->LogJoinsHashes(*context_.map()),
       .only_removes = !run->request.adds_data &&
                       context_.map()->feature_level >= kv::kLedgerLevel};
   call->node = context_.mail().Ask(call->group, item);
@@ -407,6 +408,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
   entry.map_epoch = run->pieces ? run->pieces->map_epoch : request.map_epoch;
   entry.sets_expiry = request.sets_expiry;
   entry.adds_data = request.adds_data;
+  entry.joins_hashes = run->LogJoinsHashes(*context_.map());
   entry.weight = static_cast<uint32_t>(decide.own.size());
   if (KV739_PLANTED(X3_forgotten_while_proposed)) attempts_.erase(run->id);
   context_.Propose(std::move(entry), [this, run](kv::Result result) {
@@ -428,8 +430,9 @@ void TransactionCoordinator::OnDecided(const RunPointer& run,
     run->id = {};
     if (!run->request.IsWrite()) result.code = kv::Code::kUnavailable;
   }
-  // A read with intents is evaluated by the log, which joins no hash.
-  if (run->joins_hashes() && result.transaction != nullptr &&
+  // The log evaluates a read with intents, and joins no hash below kJoinLevel.
+  if (!run->request.IsWrite() && run->joins_hashes() &&
+      result.transaction != nullptr &&
       absl::c_any_of(result.transaction->results, [](const kv::Item& item) {
         return kv::MayJoinHash(item.type, item.value);
       })) {

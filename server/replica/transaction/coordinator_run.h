@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "kv/request/hash_roots.h"
 #include "server/replica/transaction/coordinator.h"
 #include "server/replica/transaction/transaction_plan.h"
 
@@ -53,8 +54,9 @@ struct TransactionCoordinator::Run {
   bool is_piece() const {
     return request.reserve() == kv::Extension::Reserve::kPiece;
   }
-  bool joins_hashes() const {
-    return !request.IsWrite() && request.extension == nullptr;
+  bool joins_hashes() const { return request.extension == nullptr; }
+  bool LogJoinsHashes(const kv::ClusterMap& map) const {
+    return joins_hashes() && map.feature_level >= kv::kJoinLevel;
   }
   // The peeks of all other groups must precede a group's confirmed read. Home
   // peeks first, so a single participant need not wait for a second request.

@@ -49,6 +49,7 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
       std::make_shared<Call>(Call{.from = from, .bytes = BytesOf(part)});
   const kv::OpenTransactions& open = context_.open();
   call->adds_data = !request.only_removes && part.NeedsDiskSpace();
+  call->joins_hashes = request.joins_hashes;
   std::string why = context_.WhyRejected(part.SetsExpiry(),
                                          calls_.size() + open.prepared().size(),
                                          call_bytes_ + open.prepared_bytes());
@@ -162,6 +163,7 @@ void TransactionParticipant::OnClaimed(const CallPointer& call,
   entry.value = kv::EncodeControl(static_cast<const kv::Prepare&>(part));
   entry.weight = static_cast<uint32_t>(part.keys.size());
   entry.adds_data = call->adds_data;
+  entry.joins_hashes = call->joins_hashes;
   entry.deadline_nanos = call->deadline_nanos;
   context_.Propose(std::move(entry), std::move(done));
 }

@@ -43,6 +43,7 @@ class TransactionParticipant {
     std::unique_ptr<const kv::Prepared> part;  // null for a read
     size_t bytes = 0;
     bool adds_data = false;
+    bool joins_hashes = false;
     uint64_t deadline_nanos = 0;
     bool proposed = false;
     bool aborted = false;

@@ -16,8 +16,11 @@ struct ItemWriter {
   void operator()(const PartRequest& request) const {
     kv::AppendPrepare(request.prepare, out);
     out->push_back(static_cast<char>(request.mode));
+    const bool joins =
+        request.mode == PartRequest::Mode::kPrepare && request.joins_hashes;
     out->push_back(static_cast<char>((request.holds_intents ? 1 : 0) |
-                                     (request.only_removes ? 2 : 0)));
+                                     (request.only_removes ? 2 : 0) |
+                                     (joins ? 4 : 0)));
     out->push_back(SecondFlagOf(request) ? 1 : 0);
     kv::AppendVarint(out, request.waited_ms);
     kv::AppendVarint(out, request.timeout_ms);
@@ -71,9 +74,10 @@ struct ItemReader {
         kv::ReadPrepare(in, &request.prepare) &&
         IsValidPart(&request.prepare.part) &&
         in->Enum(PartRequest::Mode::kPeekThenRead, &request.mode) &&
-        in->Byte(&flags) && flags < 4;
+        in->Byte(&flags) && flags < 8;
     request.holds_intents = (flags & 1) != 0;
     request.only_removes = (flags & 2) != 0;
+    request.joins_hashes = (flags & 4) != 0;
     return good && in->Bool(&SecondFlagOf(request)) &&
            in->Varint(&request.waited_ms) && in->Varint(&request.timeout_ms);
   }

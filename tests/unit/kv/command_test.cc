@@ -126,7 +126,8 @@ TEST(Command, RefusesWhatEncodeDoesNotMake) {
   std::string bytes = EncodeCommand(Make(Op::kPut));
   for (int format = 0; format < 256; ++format) {
     bytes[0] = static_cast<char>(format);
-    EXPECT_EQ(DecodeCommand(bytes).ok(), format == 1) << format;
+    EXPECT_EQ(DecodeCommand(bytes).ok(), format == 1 || format == 0x81)
+        << format;
   }
   bytes[0] = 1;
   for (int op : {0, 10, 255}) {

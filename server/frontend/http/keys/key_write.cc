@@ -69,21 +69,36 @@ void WriteIfAllowed(const std::shared_ptr<ConditionalWrite>& write) {
   });
 }
 
+void WriteIfReadable(const std::shared_ptr<ConditionalWrite>& write) {
+  write->client.Execute(
+      KeyRequest(kv::Action::kGet, write->request.key),
+      [write](kv::Result& old) {
+        if (!old.ok()) return write->reply(Failure(old));
+        if (write->conditions.given()) return WriteIfAllowed(write);
+        write->client.Execute(write->request, [write](kv::Result& result) {
+          write->reply(AnswerWrite(write->respond, result));
+        });
+      });
+}
+
 }  // namespace
 
 void WriteKey(const KeyClient& client, const http::Request& request,
-              kv::Request write, WriteResponse respond, http::Reply reply) {
+              kv::Request write, WriteResponse respond, http::Reply reply,
+              bool needs_old) {
   if (write.value.size() > kv::kMaxValueBytes) {
     return reply(ValueTooLong(write.value.size()));
   }
-  if (Conditions conditions = ConditionsOf(request); conditions.given()) {
-    if (write.IsConditional()) {
+  if (Conditions conditions = ConditionsOf(request);
+      conditions.given() || needs_old) {
+    if (conditions.given() && write.IsConditional()) {
       return reply(BadRequest(absl::InvalidArgumentError(
           "if_version cannot be combined with If-Match or If-None-Match")));
     }
     if (auto denial = client.Deny(write)) return reply(*std::move(denial));
     write.options.Clear(kv::Option::kBlind);
-    return WriteIfAllowed(std::make_shared<ConditionalWrite>(
+    return (needs_old ? WriteIfReadable
+                      : WriteIfAllowed)(std::make_shared<ConditionalWrite>(
         ConditionalWrite{client, std::move(write), std::move(conditions),
                          std::move(respond), std::move(reply)}));
   }

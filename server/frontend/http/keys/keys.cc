@@ -63,6 +63,22 @@ http::Response AnswerGet(kv::Result* result, const Conditions& conditions) {
   return response;
 }
 
+void ReadKey(const KeyClient& client, const kv::Request& get,
+             const Conditions& conditions, bool is_head, http::Reply reply) {
+  client.Execute(get, [=, done = std::move(reply)](kv::Result& result) mutable {
+    if (is_head && result.code == kv::Code::kValueTooLarge) {
+      kv::Request root = get;
+      root.extension = kv::Extend();  // a hash of any size has a version
+      return ReadKey(client, root, conditions, false, std::move(done));
+    }
+    http::Response response = AnswerGet(&result, conditions);
+    if (get.at_least && result.ok()) {
+      AddAtLeast(std::max(result.version, result.read_floor), &response);
+    }
+    done(std::move(response));
+  });
+}
+
 // Of a write that was done.
 http::Response Written(kv::Result* result, bool old, int status) {
   const bool found = result->found;
@@ -90,16 +106,8 @@ void GetKey(const KeyClient& client, const RouteRequest& request,
             http::Reply reply) {
   auto get = ParseKeyRequest(kv::Action::kGet, request);
   if (!get.ok()) return reply(BadRequest(get.status()));
-  const bool in_session = get->at_least.has_value();
-  client.Execute(*std::move(get), [reply = std::move(reply),
-                                   conditions = ConditionsOf(request),
-                                   in_session](kv::Result& result) mutable {
-    http::Response response = AnswerGet(&result, conditions);
-    if (in_session && result.ok()) {
-      AddAtLeast(std::max(result.version, result.read_floor), &response);
-    }
-    reply(std::move(response));
-  });
+  ReadKey(client, *get, ConditionsOf(request), request.is_head,
+          std::move(reply));
 }
 
 void PutKey(const KeyClient& client, const RouteRequest& request,
@@ -116,23 +124,24 @@ void PutKey(const KeyClient& client, const RouteRequest& request,
       [old, blind](kv::Result& result) {
         return Written(&result, old, blind ? 204 : 201);
       },
-      std::move(reply));
+      std::move(reply), old);
 }
 
 void DeleteKey(const KeyClient& client, const RouteRequest& request,
                http::Reply reply) {
   auto deletion = ParseKeyRequest(kv::Action::kDelete, request);
   if (!deletion.ok()) return reply(BadRequest(deletion.status()));
-  if (!request.parameters.Flag("old") && !deletion->IsConditional()) {
+  const bool old = request.parameters.Flag("old");
+  if (!old && !deletion->IsConditional()) {
     deletion->options.Set(kv::Option::kBlind);
   }
   WriteKey(
       client, request, *std::move(deletion),
-      [old = request.parameters.Flag("old")](kv::Result& result) {
+      [old](kv::Result& result) {
         if (!result.found) return NoSuchKey();
         return old ? Bytes(&result) : EmptyAnswer(204);
       },
-      std::move(reply));
+      std::move(reply), old);
 }
 
 }  // namespace kv739::http_frontend

@@ -184,7 +184,7 @@ class FakeBackend : public Backend {
   }
 
   kv::Result Transact(const kv::Transaction& transaction) {
-    const auto states = [this](absl::string_view key) {
+    const auto states = [this](absl::string_view key, bool /*shown*/) {
       return kv::KeyState{ValueOf(key), now()};
     };
     const kv::Branch branch =

@@ -24,10 +24,10 @@
 #include "absl/strings/str_join.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/sha1.h"
+#include "server/redis/protocol/reply_reader.h"
 #include "server/redis/script/confinement.h"
 #include "server/redis/script/interpreter.h"
 #include "server/redis/script/process_runner.h"
-#include "server/redis/script/reply_reader.h"
 #include "server/redis/script/script_batch.h"
 #include "server/redis/script/script_pool.h"
 

@@ -556,6 +556,41 @@ TEST_F(SessionTest, PubSubStopsMatchingChannelsInTime) {
   EXPECT_THAT(Do("PUBSUB CHANNELS *x"), ::testing::HasSubstr("500 ms"));
 }
 
+TEST_F(SessionTest, PubSubLooksForServersBeyondAPageThatEndsEarly) {
+  const std::string next = kv::PageKey(kv::kMessagesOwner, kv::kPresenceId, 7);
+  backend_.intercept = [&next](const kv::Request& request) {
+    if (request.scan->from == next) return kv::Failure(kv::Code::kTimeout, "!");
+    kv::Result first;
+    first.page = std::make_shared<kv::ScanPage>();
+    first.page->more = true;
+    first.page->next_from = next;
+    return first;
+  };
+  EXPECT_THAT(Do("PUBSUB NUMSUB c"), StartsWith("-UNAVAILABLE"));
+}
+
+TEST_F(SessionTest, EachJobLogsItsValueUnlessItChangesPartOfALargeOne) {
+  const auto logged = [this](const std::vector<std::string>& lines) {
+    Pipeline(lines);
+    return backend_.requests.back().As<kv::Transaction>()->WritesIn(kv::kThen);
+  };
+  EXPECT_EQ(logged({"SET a 1", "SET a 2", "EXPIRE a 9", "DEL a"}), 3u);
+  EXPECT_EQ(logged({"INCR n", "INCR n", "INCR n"}), 3u);
+  EXPECT_EQ(logged({"SETBIT b 1 1", "SETBIT b 2 1", "SETBIT b 3 1"}), 3u);
+  Do("SETBIT b 100000 1");
+  EXPECT_EQ(logged({"SETBIT b 4 1", "SETBIT b 5 1", "SETBIT b 6 1"}), 1u);
+}
+
+TEST_F(SessionTest, AKeyIsWrittenOnceUntilAllServersAcceptRepeatedWrites) {
+  const auto map = std::make_shared<kv::ClusterMap>();
+  map->feature_level = kv::kRepeatedWriteLevel - 1;
+  TestServer server(&backend_, {.map = [map] { return map; }});
+  const auto connection = server.Connect();
+  connection->Send({"SET a 1", "SET a 2", "SET b 1"});
+  backend_.RunUntilIdle();
+  EXPECT_EQ(backend_.requests.at(0).As<kv::Transaction>()->size(), 2u);
+}
+
 TEST_F(SessionTest, ThePipelinedScriptsOfAClosedConnectionAreDropped) {
   EXPECT_EQ(Do("EVAL work;PING 0"), "+PONG");
   connection_->Send(std::vector<std::string>(100, "EVAL work;PING 0"));

@@ -1,4 +1,4 @@
-#include "server/redis/script/reply_reader.h"
+#include "server/redis/protocol/reply_reader.h"
 
 #include <optional>
 

@@ -1,6 +1,6 @@
 // Reads encoded replies: those of redis.call(), and those of scripts.
-#ifndef KV739_SERVER_REDIS_SCRIPT_REPLY_READER_H_
-#define KV739_SERVER_REDIS_SCRIPT_REPLY_READER_H_
+#ifndef KV739_SERVER_REDIS_PROTOCOL_REPLY_READER_H_
+#define KV739_SERVER_REDIS_PROTOCOL_REPLY_READER_H_
 
 #include <cstdint>
 
@@ -28,4 +28,4 @@ bool IsOneReply(absl::string_view bytes, Protocol protocol,
 
 }  // namespace kv739::redis
 
-#endif  // KV739_SERVER_REDIS_SCRIPT_REPLY_READER_H_
+#endif  // KV739_SERVER_REDIS_PROTOCOL_REPLY_READER_H_
