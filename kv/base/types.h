@@ -56,7 +56,8 @@ Slot TagSlotOf(absl::string_view key);
 //  13  reports have a server's credit of disk space; a part of a transaction
 //      says whether it adds data; blind deletes; consumer groups, held members
 //      of sorted sets, sharded channels, and transactions in pieces
-//  14  the map says whether voters are spread over hosts
+//  14  the map says whether voters are spread over hosts; replicas join hashes
+//      as they apply a write; a transaction may repeat a write of one key
 inline constexpr uint32_t kFeatureLevel = 14;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;

@@ -36,9 +36,11 @@ bool ReadValidPrepare(kv::Reader* in, kv::Prepare* out) {
 
 constexpr auto kPartRequestLayout = [](auto& r) {
   return [&r](auto io) {
+    bool joins = r.mode == PartRequest::Mode::kPrepare && r.joins_hashes;
     return io(kv::Custom(r.prepare, kv::AppendPrepare, ReadValidPrepare),
               kv::AtMost(r.mode, PartRequest::Mode::kPeekThenRead),
-              kv::Flags(r.holds_intents, r.only_removes)) &&
+              kv::Flags(r.holds_intents, r.only_removes, joins)) &&
+           io.Set(r.joins_hashes, joins) &&
            io(SecondFlagOf(r), r.waited_ms, r.timeout_ms);
   };
 };
