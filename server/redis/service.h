@@ -22,7 +22,7 @@ namespace kv739::redis {
 class Service : public Services {
  public:
   // The backend and the pools outlive it. For `readers` see
-  // BatchAttempt::Shared.
+  // AttemptState::Shared.
   Service(Backend* cluster, ScriptPool* pool, EngineOptions given,
           ScriptPool* readers = nullptr)
       : Services{cluster,      &executor_,       &budget_,

@@ -46,7 +46,7 @@ class Executor {
   const Deadlines deadlines_;
   Router router_;
   Scheduler scheduler_;
-  BatchAttempt::Shared attempts_;
+  AttemptState::Shared attempts_;
 };
 
 }  // namespace kv739::redis

@@ -103,6 +103,45 @@ inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
   return Step::kFail;
 }
 
+// What follows one pass over the jobs, within an attempt. From kEvaluateOnPool
+// on, the attempt continues with the jobs that the pass has reached.
+enum class AfterPass : uint8_t {
+  kMoveToPool,
+  kConfirmAbort,  // keys of different moments may have caused it
+  kShorten,
+  kWaitForMemory,
+  kDropJob,
+  kEvaluateOnPool,
+  kFetch,
+  kCommit,
+};
+
+struct PassFacts {
+  bool blocks_listener = false;  // it has computed for too long
+  bool aborted = false;          // a job has ended the pass with an error
+  bool saw_unconfirmed_keys = false;
+  bool overflowed = false;  // that error is the size of its reply
+  bool is_forwarded = false;
+  bool had_less_memory = false;  // than a command may use
+  bool lacks_keys = false;
+  bool hit_limit = false;  // that more keys would not lift
+  bool needs_pool = false;
+};
+
+inline AfterPass NextAfterPass(const PassFacts& pass) {
+  using enum AfterPass;
+  if (pass.blocks_listener) return kMoveToPool;
+  if (pass.aborted && pass.saw_unconfirmed_keys &&
+      !KV739_PLANTED(Y7_abort_is_not_confirmed)) {
+    return kConfirmAbort;
+  }
+  if (pass.overflowed && pass.is_forwarded) return kShorten;
+  if (pass.overflowed && pass.had_less_memory) return kWaitForMemory;
+  // Another error counts only if the job has seen its real keys.
+  if (pass.aborted && (pass.hit_limit || !pass.lacks_keys)) return kDropJob;
+  return pass.needs_pool ? kEvaluateOnPool : pass.lacks_keys ? kFetch : kCommit;
+}
+
 }  // namespace kv739::redis
 
 #endif  // KV739_SERVER_REDIS_EXECUTION_OUTCOME_H_

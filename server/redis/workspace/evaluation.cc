@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/log_privacy.h"
 #include "raft/planted.h"
 
 namespace kv739::redis {
@@ -117,6 +118,18 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
     replies.push_back(reply.Take());
   }
   return replies;
+}
+
+std::string NameOf(const Job& job) {
+  const Call& call = job.calls.front();
+  const size_t key = call.script != nullptr ? 3 : 1;
+  const bool has_key = !kv::keys_hidden_from_logs &&
+                       key < call.arguments.size() &&
+                       (call.script == nullptr || call.arguments[2] != "0");
+  return absl::StrCat(
+      call.script != nullptr ? "Redis script " + call.script->sha
+                             : "a Redis command or EXEC",
+      has_key ? " on the key " + Excerpt(call.arguments[key]) : "");
 }
 
 std::string TooLargeForTransaction(const EngineOptions& options) {

@@ -39,6 +39,8 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass);
 std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
                                                size_t max_bytes, Pass* pass);
 
+// What the log calls a job that has reached a limit.
+std::string NameOf(const Job& job);
 // The error for a job that exceeds the limits of a transaction.
 std::string TooLargeForTransaction(const EngineOptions& options);
 

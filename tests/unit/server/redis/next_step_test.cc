@@ -42,6 +42,28 @@ TEST(NextStepTest, FollowsItsTable) {
   }
 }
 
+TEST(NextStepTest, AnErrorCountsOnlyWithConfirmedAndCompleteKeys) {
+  using enum AfterPass;
+  const std::pair<PassFacts, AfterPass> rows[] = {
+      {{}, kCommit},
+      {{.saw_unconfirmed_keys = true}, kCommit},
+      {{.lacks_keys = true}, kFetch},
+      {{.lacks_keys = true, .needs_pool = true}, kEvaluateOnPool},
+      {{.blocks_listener = true, .aborted = true}, kMoveToPool},
+      {{.aborted = true}, kDropJob},
+      {{.aborted = true, .saw_unconfirmed_keys = true}, kConfirmAbort},
+      {{.aborted = true, .lacks_keys = true}, kFetch},
+      {{.aborted = true, .lacks_keys = true, .hit_limit = true}, kDropJob},
+      {{.aborted = true, .overflowed = true}, kDropJob},
+      {{.aborted = true, .overflowed = true, .is_forwarded = true}, kShorten},
+      {{.aborted = true, .overflowed = true, .had_less_memory = true},
+       kWaitForMemory},
+  };
+  for (const auto& row : rows) {
+    EXPECT_EQ(NextAfterPass(row.first), row.second) << &row - rows;
+  }
+}
+
 TEST(NextStepTest, UnknownOutcomeIsNeverTakenForAnUnavailableGroup) {
   const auto kind = [](kv::Code code) {
     return Outcome::Of(kv::Failure(code, ""), /*had_all_time=*/false).kind;
