@@ -162,9 +162,7 @@ bool Session::FindScript(Pending& next) {
       [this, self = shared_from_this()](ScriptStore::Found found) {
         waiting_ = false;
         if (queue_.empty()) return;
-        if (absl::StartsWith(found.status().message(), "UNAVAILABLE")) {
-          doomed_ = queue_.size();
-        }
+        if (absl::IsUnavailable(found.status())) doomed_ = queue_.size();
         queue_.front().script = std::move(found);
         OnProgress();
       });

@@ -64,10 +64,6 @@ absl::Status NoScript() {
   return absl::NotFoundError("NOSCRIPT No matching script. Please use EVAL.");
 }
 
-absl::Status ScriptRequestFailure(const kv::Result& failure) {
-  return absl::UnavailableError(DescribeFailure(failure));
-}
-
 // The cluster's limits on keys exclude those of scripts.
 bool RejectsScriptKeys(const kv::Result& result) {
   return result.code == kv::Code::kInvalidArgument;
@@ -156,7 +152,7 @@ void ScriptStore::Fetch(const Lookup& lookup) {
           [this, lookup,
            callers = lookups_[lookup.name].size()](kv::Result result) {
             if (!result.ok() && !RejectsScriptKeys(result)) {
-              return Finish(lookup, ScriptRequestFailure(result));
+              return Finish(lookup, StatusOfFailure(result));
             }
             if (!result.found || Sha1Hex(result.value) != lookup.script->sha) {
               return OnMissing(lookup, callers);
@@ -234,7 +230,7 @@ void ScriptStore::Store(const Lookup& lookup) {
     }
     if (!result.ok()) {
       if (lookup.goal == Goal::kLoad && !CannotHoldScript(result)) {
-        return Finish(lookup, ScriptRequestFailure(result));
+        return Finish(lookup, StatusOfFailure(result));
       }
       WarnNotStored(result.message);
     }
@@ -317,7 +313,7 @@ void ScriptStore::DeleteScripts(uint32_t slot, const std::string& from,
           [this, done = std::move(done)](const kv::Result& result) mutable {
             if (result.ok()) return DeletePage(*result.page, std::move(done));
             if (!RejectsScriptKeys(result)) {
-              return done(ScriptRequestFailure(result));
+              return done(StatusOfFailure(result));
             }
             AnnounceFlush(std::move(done));
           });
@@ -334,7 +330,7 @@ void ScriptStore::DeletePage(const kv::ScanPage& page, OnFlushed done) {
   const auto on_result = [this, deletion, more = page.more,
                           slot = page.next_slot,
                           from = page.next_from](const kv::Result& result) {
-    if (!result.ok()) deletion->status.Update(ScriptRequestFailure(result));
+    if (!result.ok()) deletion->status.Update(StatusOfFailure(result));
     if (--deletion->pending > 0) return;
     if (!deletion->status.ok()) return deletion->done(deletion->status);
     if (!more) return AnnounceFlush(std::move(deletion->done));
@@ -360,7 +356,7 @@ void ScriptStore::AnnounceFlush(OnFlushed done) {
             }
             done(result.ok() || RejectsScriptKeys(result)
                      ? absl::OkStatus()
-                     : ScriptRequestFailure(result));
+                     : StatusOfFailure(result));
           });
 }
 

@@ -8,6 +8,8 @@
 namespace kv739::redis {
 namespace {
 
+constexpr absl::string_view kOutageError = "UNAVAILABLE";
+
 bool IsFullDisk(const kv::Result& failure) {
   return failure.code == kv::Code::kOverloaded &&
          failure.subcode == kv::Subcode::kDiskFull;
@@ -29,7 +31,7 @@ absl::string_view ErrorCodeOf(const kv::Result& failure) {
       break;
   }
   if (IsFullDisk(failure)) return "OOM";
-  return IsOutage(failure) ? "UNAVAILABLE" : "ERR";
+  return IsOutage(failure) ? kOutageError : "ERR";
 }
 
 }  // namespace
@@ -66,6 +68,12 @@ bool IsOutage(const kv::Result& failure) {
 
 std::string DescribeFailure(const kv::Result& failure) {
   return absl::StrCat(ErrorCodeOf(failure), " ", failure.message);
+}
+
+absl::Status StatusOfFailure(const kv::Result& failure) {
+  return {ErrorCodeOf(failure) == kOutageError ? absl::StatusCode::kUnavailable
+                                               : absl::StatusCode::kAborted,
+          DescribeFailure(failure)};
 }
 
 bool IsGranted(const Identity& identity, absl::string_view stored_key,

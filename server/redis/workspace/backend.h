@@ -140,6 +140,8 @@ std::string RanTooLong(const EngineOptions& options, absl::Duration limit);
 bool IsOutage(const kv::Result& failure);
 // The error that a client gets for a failed request, starting with its code.
 std::string DescribeFailure(const kv::Result& failure);
+// The same as a status, which is kUnavailable if the error is.
+absl::Status StatusOfFailure(const kv::Result& failure);
 
 // False if CheckPermission() may deny it. This logs nothing.
 bool IsGranted(const Identity& identity, absl::string_view stored_key,
