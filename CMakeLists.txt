@@ -53,7 +53,7 @@ add_subdirectory(kv)
 add_subdirectory(server)
 add_subdirectory(client)
 kv739_unoptimized_under_sanitizers(kv739_admin_report kv739_api kv739_backup kv739-backup kv739_bulk
-  kv739_client_core kv739_client_full kv739_collection kv739_gateway kv739_json kv739_load kv739_records kv739_redis
+  kv739_client_core kv739_client_full kv739_collection kv739_http_frontend kv739_json kv739_load kv739_records kv739_redis
   kv739_redis_source)
 kv739_order_objects(kv739d)
 include(StaticCommand)

@@ -9,7 +9,7 @@ function(kv739_client_part name type)
   kv739_unity(${name} MERGE ALL)
   set_target_properties(${name} PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
   target_include_directories(${name} PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-  target_link_libraries(${name} PUBLIC kv739_ring kv739_grpc_clock kv739_version
+  target_link_libraries(${name} PUBLIC kv739_common kv739_grpc_clock kv739_version
     absl::flat_hash_map absl::inlined_vector absl::strings absl::time Threads::Threads)
 endfunction()
 

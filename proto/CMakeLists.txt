@@ -60,7 +60,7 @@ kv739_library(kv739_grpc_clock grpc_channel.cc grpc_clock.cc grpc_tls.cc)
 kv739_unity(kv739_grpc_clock)
 set_target_properties(kv739_grpc_clock PROPERTIES CXX_VISIBILITY_PRESET hidden
   VISIBILITY_INLINES_HIDDEN ON)
-target_link_libraries(kv739_grpc_clock PUBLIC kv739_ring gRPC::grpc++)
+target_link_libraries(kv739_grpc_clock PUBLIC kv739_common gRPC::grpc++)
 if(KV739_CLIENT_ONLY)
   return()
 endif()

@@ -1,6 +1,6 @@
 # What a node is. kv739_wal is the write-ahead log alone, kv739_http an HTTP
 # server that knows nothing of the rest, kv739_server all the rest but HTTP for
-# keys, which is kv739_gateway, kv739d the program.
+# keys, which is kv739_http_frontend, kv739d the program.
 file(GLOB wal_sources CONFIGURE_DEPENDS wal/*.cc)
 kv739_library(kv739_wal ${wal_sources})
 kv739_unity(kv739_wal)
@@ -59,12 +59,12 @@ add_custom_command(OUTPUT ${assets}
           -DCONSOLE=${gateway}/console "-DFILES=${console_files}"
           -P ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake
   DEPENDS ${gateway}/schemas.json ${console_files} ${PROJECT_SOURCE_DIR}/cmake/Embed.cmake VERBATIM)
-file(GLOB gateway_sources CONFIGURE_DEPENDS frontend/http/*.cc frontend/http/*/*.cc)
-kv739_library(kv739_gateway ${gateway_sources})
-kv739_unity(kv739_gateway MERGE ALL)
-target_sources(kv739_gateway PRIVATE ${assets})
+file(GLOB http_frontend_sources CONFIGURE_DEPENDS frontend/http/*.cc frontend/http/*/*.cc)
+kv739_library(kv739_http_frontend ${http_frontend_sources})
+kv739_unity(kv739_http_frontend MERGE ALL)
+target_sources(kv739_http_frontend PRIVATE ${assets})
 set_source_files_properties(${assets} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
-target_link_libraries(kv739_gateway PUBLIC kv739_client_full kv739_admin_report kv739_collection kv739_json kv739_server
+target_link_libraries(kv739_http_frontend PUBLIC kv739_client_full kv739_admin_report kv739_collection kv739_json kv739_server
   nlohmann_json::nlohmann_json)
 
 # The Redis service and its front end.
@@ -83,7 +83,7 @@ kv739_library(kv739_main main.cc node.cc node_front_ends.cc node_identity.cc nod
   node_replication.cc node_storage.cc)
 kv739_unity(kv739_main)
 kv739_seldom(kv739_main ONCE)
-target_link_libraries(kv739_main PUBLIC kv739_server kv739_gateway kv739_redis)
+target_link_libraries(kv739_main PUBLIC kv739_server kv739_http_frontend kv739_redis)
 
 add_executable(kv739d)  # kv739_order_objects() adds its objects
 target_link_libraries(kv739d PRIVATE kv739_main)

@@ -2,7 +2,7 @@
 # lib739kv compiles cluster_client.cc itself, with the lite runtime.
 kv739_library(kv739_admin cluster_client.cc)
 kv739_seldom(kv739_admin ONCE)
-target_link_libraries(kv739_admin PUBLIC kv739_proto kv739_ring kv739_grpc_clock absl::time)
+target_link_libraries(kv739_admin PUBLIC kv739_proto kv739_common kv739_grpc_clock absl::time)
 
 # The status model and its JSON.
 file(GLOB report_sources CONFIGURE_DEPENDS report/*.cc)

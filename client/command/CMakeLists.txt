@@ -39,7 +39,7 @@ target_link_libraries(kv739_records PUBLIC kv739_text kv739_collection absl::sta
 file(GLOB redis_sources CONFIGURE_DEPENDS transfer/redis/*.cc)
 kv739_library(kv739_redis_source ${redis_sources})
 kv739_unity(kv739_redis_source)
-target_link_libraries(kv739_redis_source PUBLIC kv739_records kv739_ring absl::time
+target_link_libraries(kv739_redis_source PUBLIC kv739_records kv739_common absl::time
   PRIVATE PkgConfig::HIREDIS)
 kv739_library(kv739_bulk ${bulk_sources})
 kv739_unity(kv739_bulk MERGE ALL)
@@ -52,7 +52,7 @@ kv739_library(kv739_command ${sources})
 kv739_unity(kv739_command UNITS "recover,demo"
   MERGE command base keys cluster security coordination transfer backup bench report)
 kv739_seldom(kv739_command ONCE)
-target_link_libraries(kv739_command PUBLIC kv739_admin_report kv739_load kv739_ring kv739_version
+target_link_libraries(kv739_command PUBLIC kv739_admin_report kv739_load kv739_common kv739_version
   kv739_bulk kv739_recovery
   absl::synchronization absl::time CLI11::CLI11 nlohmann_json::nlohmann_json OpenSSL::Crypto PkgConfig::LIBEDIT)
 

@@ -13,8 +13,8 @@ namespace kv739::http {
 // std::bad_alloc still ends the process. It can come from any allocation in
 // kv739_server, which is built without exceptions and would keep its locks.
 // Code that throws anything else (Beast, nlohmann::json) must be called from
-// kv739_http or kv739_gateway, with no frame of kv739_server between it and
-// this function.
+// kv739_http or kv739_http_frontend, with no frame of kv739_server between it
+// and this function.
 bool RunCatching(absl::FunctionRef<void()> work) noexcept;
 
 }  // namespace kv739::http

@@ -32,7 +32,7 @@ kv739_tests(integration_tests TESTS ${sources} ${second_sources}
   SUPPORT multi_group.cc ../fault/network.cc tls_cluster.cc
   SECOND ${second_sources} multi_group.cc tls_cluster.cc
   APART migration_test.cc readiness_process_test.cc
-  LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock kv739_client_full
+  LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_common kv739_grpc_clock kv739_client_full
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)
 # What takes longest has the highest cost: ctest begins with it.

@@ -17,7 +17,7 @@ kv739_library(kv739_test_certificates certificates.cc pki.cc
   ${PROJECT_SOURCE_DIR}/client/command/security/certificates.cc)
 kv739_unity(kv739_test_certificates MERGE ALL)
 kv739_seldom(kv739_test_certificates ONCE)
-target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_ring OpenSSL::Crypto)
+target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_common OpenSSL::Crypto)
 
 kv739_library(kv739_test_paths paths.cc)
 kv739_seldom(kv739_test_paths ONCE)

@@ -2,7 +2,7 @@
 kv739_library(kv739_model_harness calls.cc harness.cc)
 kv739_unity(kv739_model_harness)
 kv739_seldom(kv739_model_harness ONCE)
-target_link_libraries(kv739_model_harness PUBLIC kv739_test_cluster kv739_ring)
+target_link_libraries(kv739_model_harness PUBLIC kv739_test_cluster kv739_common)
 
 kv739_library(kv739_list_history list_history.cc)
 kv739_seldom(kv739_list_history)

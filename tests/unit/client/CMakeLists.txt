@@ -2,7 +2,7 @@
 # the full protobuf runtime and the same .proto files, as a program may.
 add_library(kv739_fake_server STATIC ${PROJECT_SOURCE_DIR}/tests/support/fake_kv_server.cc)
 kv739_test_options(kv739_fake_server)
-target_link_libraries(kv739_fake_server PUBLIC kv739_proto kv739_ring)
+target_link_libraries(kv739_fake_server PUBLIC kv739_proto kv739_common)
 
 # The parts without sockets.
 kv739_tests(client_parts_tests PREFIX client_

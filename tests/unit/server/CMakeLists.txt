@@ -62,7 +62,7 @@ kv739_tests(gateway_tests
     metrics/readiness_test.cc peer/address_hints_test.cc
     membership/map_events_test.cc
   COVERS server/frontend/http/ server/metrics/ server/auth/ server/os/ server/request/
-  LIBS kv739_gateway kv739_test_certificates kv739_test_process LABELS unit)
+  LIBS kv739_http_frontend kv739_test_certificates kv739_test_process LABELS unit)
 
 file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)
 kv739_tests(redis_tests TESTS ${redis_tests} PREFIX redis_
