@@ -89,6 +89,7 @@ command_up() {
   start_cluster "$file"
   say_elapsed 'the cluster is ready'
   print_cluster "$file"
+  build release kv739-backup # only backups need it, so the cluster does not wait
 }
 
 start_cluster() {

@@ -193,6 +193,6 @@ foreach(case three_disks group_0 other_group tls_and_bad_plans)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(runbook_three_disks PROPERTIES LABELS integration TIMEOUT 300)
-add_dependencies(kv739_cluster_tests kv739 kv739d 739kv)
+add_dependencies(kv739_cluster_tests kv739 kv739-backup kv739d 739kv)
 
 kv739_limit_clusters()

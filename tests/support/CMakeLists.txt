@@ -62,4 +62,4 @@ kv739_seldom(kv739_test_cluster ONCE)
 target_link_libraries(kv739_test_cluster PUBLIC kv739_test_history kv739_test_process
   kv739_test_paths kv739_proto 739kv absl::status absl::statusor absl::time)
 # The programs that the tests start are built with them.
-add_dependencies(kv739_test_cluster kv739d kv739)
+add_dependencies(kv739_test_cluster kv739d kv739 kv739-backup)

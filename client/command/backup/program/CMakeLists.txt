@@ -7,7 +7,6 @@ target_link_libraries(kv739-backup PRIVATE kv739_command kv739_api kv739_client_
   kv739_backup_storages)
 
 # kv739 looks for it beside itself, and then where it is installed.
-add_dependencies(kv739 kv739-backup)
 set(libexec ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kv739)
 file(RELATIVE_PATH to_libexec ${CMAKE_INSTALL_FULL_BINDIR} ${libexec})
 target_compile_definitions(kv739_command PRIVATE KV739_BIN_TO_LIBEXEC="${to_libexec}")
