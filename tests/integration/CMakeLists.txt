@@ -32,7 +32,7 @@ kv739_tests(integration_tests TESTS ${sources} ${second_sources}
   SUPPORT multi_group.cc ../fault/network.cc tls_cluster.cc
   SECOND ${second_sources} multi_group.cc tls_cluster.cc
   APART migration_test.cc readiness_process_test.cc
-  LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_ring kv739_grpc_clock kv739_client_full
+  LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_common kv739_grpc_clock kv739_client_full
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)
 # What takes longest has the highest cost: ctest begins with it.
@@ -193,6 +193,6 @@ foreach(case three_disks group_0 other_group tls_and_bad_plans)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(runbook_three_disks PROPERTIES LABELS integration TIMEOUT 300)
-add_dependencies(kv739_cluster_tests kv739 kv739d 739kv)
+add_dependencies(kv739_cluster_tests kv739 kv739-backup kv739d 739kv)
 
 kv739_limit_clusters()

@@ -17,7 +17,7 @@ kv739_library(kv739_test_certificates certificates.cc pki.cc
   ${PROJECT_SOURCE_DIR}/client/command/security/certificates.cc)
 kv739_unity(kv739_test_certificates MERGE ALL)
 kv739_seldom(kv739_test_certificates ONCE)
-target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_ring OpenSSL::Crypto)
+target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_common OpenSSL::Crypto)
 
 kv739_library(kv739_test_paths paths.cc)
 kv739_seldom(kv739_test_paths ONCE)
@@ -62,4 +62,4 @@ kv739_seldom(kv739_test_cluster ONCE)
 target_link_libraries(kv739_test_cluster PUBLIC kv739_test_history kv739_test_process
   kv739_test_paths kv739_proto 739kv absl::status absl::statusor absl::time)
 # The programs that the tests start are built with them.
-add_dependencies(kv739_test_cluster kv739d kv739)
+add_dependencies(kv739_test_cluster kv739d kv739 kv739-backup)
