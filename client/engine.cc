@@ -78,6 +78,10 @@ int Engine::Submit(OperationPtr operation, Instant now) {
     return operation->code();
   }
   ++pending_;
+  if (IsVoting()) {  // Half of the time is kept for the operation itself.
+    const Instant half = (operation->deadline - now) / 2;
+    vote_time_ = std::min(vote_time_, std::max(half, kReconnectPause));
+  }
   if (options_.connect_timeout != kNever) {
     operation->connect_by = now + options_.connect_timeout;
   }
@@ -485,7 +489,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
 
 void Engine::Tick(Instant now) {
   now_ = now;
-  if (IsVoting() && now >= vote_ends_) EndVote();
+  TickVote();
   for (const OperationPtr& operation : timers_.Advance(now)) {
     if (operation->phase != Phase::kDone) OnTimer(operation);
   }
@@ -496,7 +500,8 @@ bool Engine::HasTimers() const {
 }
 
 Instant Engine::NextDue(Instant limit) const {
-  return timers_.NextDue(std::min(limit, map_fetcher_.NextDue()));
+  const Instant fetch = AwaitsHellos() ? VoteEnd() : map_fetcher_.NextDue();
+  return timers_.NextDue(std::min({limit, fetch, vote_step_at_}));
 }
 
 void Engine::Close() {

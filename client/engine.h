@@ -300,6 +300,12 @@ class Engine {
   void TurnAwayIfStranger(NodeIndex node);
   void AskForHellos(raft::GroupId group);
   void CountVote(NodeIndex answered);
+  void TickVote();
+  // A map is fetched only afterwards, from a server that has responded.
+  bool AwaitsHellos() const {
+    return IsVoting() && !awaited_.empty() && now_ < VoteEnd();
+  }
+  Instant VoteEnd() const { return vote_began_ + vote_time_; }
   void EndVote();
   void OnClusterChanged();
   void PollIfOtherCluster(const kv::ClusterIdentity& cluster);
@@ -382,7 +388,10 @@ class Engine {
   // as long as there are any, the map is fetched in a hurry.
   std::vector<OperationPtr> strays_;
   kv::ClusterVote vote_;
-  Instant vote_ends_ = kNever;  // counts from the first hello
+  Instant vote_began_ = 0;  // with the first question, then the first hello
+  Instant vote_time_ = std::min(options_.connect_timeout, kFirstTryTimeout);
+  Instant vote_step_at_ = kNever;
+  size_t panel_ = 0;  // hellos to wait for at a time
   bool tied_ = false;
   absl::flat_hash_set<NodeIndex> asked_;    // for a hello
   absl::flat_hash_set<NodeIndex> awaited_;  // of those, without an outcome

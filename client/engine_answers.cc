@@ -329,7 +329,7 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
 }
 
 void Engine::MaybeFetchMap() {
-  if (!map_fetcher_.wanted() || closed_) return;
+  if (!map_fetcher_.wanted() || closed_ || AwaitsHellos()) return;
   if (const auto node = map_fetcher_.Start(now_)) effects_.fetch_map = node;
 }
 

@@ -47,8 +47,8 @@ void Engine::AwaitMap(const OperationPtr& operation,
   among->push_back(operation);
   ArmNext(operation);
   map_fetcher_.Want();
-  MaybeFetchMap();
   AskForHellos(raft::kNoGroup);
+  MaybeFetchMap();
 }
 
 // Without a map they are correct too, but may go to other servers.

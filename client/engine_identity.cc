@@ -5,6 +5,8 @@
 //
 // A new client first collects the hellos of listed servers, and adopts the
 // cluster that most of them name. Its requests wait in their queues meanwhile.
+// The file may list many servers that are gone, so it asks another server for
+// each that fails, and twice as many after each tenth of the time for the vote.
 #include <algorithm>
 #include <utility>
 
@@ -16,8 +18,9 @@
 namespace kv739::client {
 namespace {
 
-// Hellos that a new client waits for at a time.
+// Hellos that a new client waits for at first.
 constexpr size_t kPanel = 5;
+constexpr int kVoteSteps = 10;
 
 }  // namespace
 
@@ -63,9 +66,7 @@ void Engine::OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
   queue.recheck_at = now + kLastBackoff;
   if (!router_.cluster() && cluster &&
       std::ranges::count(router_.sources(), node) > 0) {
-    if (vote_.empty()) {
-      vote_ends_ = now + std::min(options_.connect_timeout, kFirstTryTimeout);
-    }
+    if (vote_.empty()) vote_began_ = now;
     vote_.Add(router_.AddressOf(node), *cluster);
   }
   CountVote(node);
@@ -88,10 +89,16 @@ void Engine::AskForHellos(raft::GroupId group) {
   const bool votes = !router_.cluster();
   if (!votes && !asked_.empty()) return;
   // When no server was reached, all are asked again: they may start together.
-  if (!connected_ && vote_.empty() && awaited_.empty()) asked_.clear();
+  const bool all = asked_.size() >= router_.sources().size();
+  if (all && !connected_ && vote_.empty() && awaited_.empty()) asked_.clear();
+  if (asked_.empty()) panel_ = kPanel;
+  if (asked_.empty() && votes) {
+    vote_began_ = now_;
+    vote_step_at_ = now_ + vote_time_ / kVoteSteps;
+  }
   const auto ask = [this](NodeIndex node) {
     const bool enough =
-        !awaited_.empty() && awaited_.size() + vote_.size() >= kPanel;
+        !awaited_.empty() && awaited_.size() + vote_.size() >= panel_;
     if (enough || !asked_.insert(node).second) return;
     awaited_.insert(node);
     if (!router_.HasManyHandshakes(/*or_spare=*/true))
@@ -110,13 +117,30 @@ void Engine::CountVote(NodeIndex answered) {
   if (router_.cluster()) return;
   asked_.insert(answered);
   awaited_.erase(answered);
-  if (vote_.empty()) return;
+  if (vote_.empty() && asked_.size() >= router_.sources().size()) return;
   if (!vote_.Winner(std::min(kPanel, router_.sources().size()) / 2 + 1)) {
     // Further servers replace those that have failed, or break a tie.
     AskForHellos(raft::kNoGroup);
-    if (!awaited_.empty() && IsVoting()) return;
+    if (vote_.empty() || (!awaited_.empty() && IsVoting())) return;
   }
   EndVote();
+}
+
+void Engine::TickVote() {
+  if (IsVoting() && !vote_.empty() && now_ >= VoteEnd()) EndVote();
+  if (now_ < vote_step_at_) return;
+  const bool is_new = now_ < vote_began_ + 2 * kFirstTryTimeout;
+  vote_step_at_ = is_new ? now_ + vote_time_ / kVoteSteps : kNever;
+  if (IsVoting()) {
+    panel_ = std::min(2 * panel_, kMaxAddresses);
+    if (!awaited_.empty()) AskForHellos(raft::kNoGroup);
+    return;
+  }
+  // Requests leave the servers that are still silent.
+  for (NodeIndex node = 0; node < queues_.size() && !vote_.empty(); ++node) {
+    if (asked_.contains(node) && Waiting(node) > 0 && !QueueOf(node).cluster)
+      FailAttempts(node, "no response to a new connection");
+  }
 }
 
 void Engine::EndVote() {

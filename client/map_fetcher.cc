@@ -65,6 +65,11 @@ std::optional<NodeIndex> MapFetcher::Start(Instant now) {
 }
 
 NodeIndex MapFetcher::NextInTurn(Instant now) {
+  // Many servers of the file may be gone, so one that has responded is best.
+  for (size_t n = router_.sources().size(); !router_.epoch() && n > 0; --n) {
+    const NodeIndex at = router_.NextForMap();
+    if (router_.health(at).connected() && !router_.AskedInVain(at)) return at;
+  }
   NodeIndex server = router_.NextForMap();
   if (server == server_) server = router_.NextForMap();
   // The link of a paused server would fail without trying.

@@ -103,9 +103,8 @@ bool Router::Believes(const kv::ClusterMap& map) const {
   if (HasLeft(theirs.generation)) return false;
   if (cluster_ && theirs != *cluster_) return Replaces(map);
   if (map.cluster_id == map_.cluster_id && map.epoch > epoch()) return true;
-  if (!learned_ && NamesMostOfTheFile(map)) return true;
+  if (!learned_ && (cluster_ || NamesMostOfTheFile(map))) return true;
   if (Undecided()) return false;
-  if (!learned_ && cluster_) return true;
   size_t with = 0;
   size_t others = 0;
   for (const NodeIndex source : sources_) {

@@ -52,12 +52,12 @@ class Router {
   //
   // The map that is made from the file is a guess: the file may have been
   // edited since the cluster began, lack servers or settings, or spell their
-  // names otherwise. So the first map of a server takes its place when it has
-  // the id of the file or names more than half of the file's servers, and
-  // otherwise once every server of the file was asked and most of those that
-  // answered gave it. A map that was learned gives way to an older one when no
-  // server gives it any more and more than half give the other. For a cluster
-  // that was recreated or recovered, see Replaces().
+  // names otherwise. So the first map of a server takes its place when it is of
+  // the adopted cluster, has the id of the file or names more than half of the
+  // file's servers, and otherwise once every server of the file was asked and
+  // most of those that answered gave it. A map that was learned gives way to an
+  // older one when no server gives it any more and more than half give the
+  // other. For a cluster that was recreated or recovered, see Replaces().
   bool Update(kv::ClusterMap map, std::optional<NodeIndex> from = {});
   // The same without any condition. A generation that the map replaces is never
   // taken by Update() again.

@@ -4,18 +4,20 @@ groups:
   - name: kv739
     rules:
       # With service discovery, a server that is gone has no target. The other servers
-      # miss it as a peer, unless they are all gone too.
+      # miss it as a peer, as they do a server that is cut off from them. Such an alert
+      # keeps the label peer.
       - alert: Kv739ServerDown
         expr: >
           up{job="kv739"} == 0
           or absent(up{job="kv739"})
-          or (max without (peer) (label_replace(
-              max by (job, peer) (kv739_peer_connected), "instance", "$1", "peer", "(.*)")) == 0
-            unless on (job) up{job="kv739"} == 0)
+          or label_replace(
+            max by (job, peer) (kv739_peer_connected), "instance", "$1", "peer", "(.*)") == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Prometheus cannot scrape {{ or $labels.instance `any server` }}"
+          summary: >-
+            {{ if $labels.peer }}no server is connected to {{ $labels.peer }}, which is down or cut off
+            {{- else }}Prometheus cannot scrape {{ or $labels.instance `any server` }}{{ end }}
           runbook: docs/operating/runbooks.md#kv739serverdown
 
       - alert: Kv739ServerUnhealthy

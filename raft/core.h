@@ -214,6 +214,8 @@ class Core {
   // it, and goes on as a follower that votes and stores. The only voter of a
   // group leads all the same. Replicas start fit.
   void SetFit(bool fit);
+  // Of a leader: steps down without a successor.
+  void Resign() { StepDown(RoleReason::kUnfit); }
   // Only for the recovery from a lost majority, because it breaks Raft's
   // guarantees: follows nobody in `term`, and takes the whole log as committed.
   void CommitWholeLog(Term term);

@@ -103,6 +103,7 @@ absl::Status NodeFrontEnds::StartMetrics() {
     const std::string address = identity_->KnownAddress(id);
     return address.empty() ? "node-" + FormatId(id.value()) : address;
   };
+  parts.server = replication_->readiness_sources().server;
   parts.wal = [this] { return storage_->wal_stats(); };
   parts.peers = [this] { return PeerStats(); };
   parts.condition = [this] { return replication_->ReadCondition(); };

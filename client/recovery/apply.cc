@@ -109,6 +109,7 @@ class Driver {
     if (!status.ok()) return Cancel(status);
     environment_.OnStep("making all servers reject the lost ones");
     status = AtAllServers(kv::RaiseBarrier{order_, EncodePlan(plan_)});
+    if (absl::IsFailedPrecondition(status) && !begun) return Cancel(status);
     if (status.ok() && !begun) {
       status = runner_.Await(
           [this](const Survey& /*survey*/) { return CheckPlan(); });

@@ -35,6 +35,7 @@ class Planner {
     }
     absl::Status status = FindLost(lost);
     if (status.ok()) status = survey_.CheckAllRespond(plan_.order);
+    if (status.ok()) status = CheckNobodyHearsLost();
     if (!status.ok()) return status;
     const kv::RecoveryOrder* const unfinished = Unfinished();
     if (std::optional<Plan> same = SamePlan(unfinished)) return *same;
@@ -110,6 +111,20 @@ class Planner {
     if (present) lost->insert(present);
     if (!absl::c_linear_search(plan_.lost, address)) {
       plan_.lost.push_back(address);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status CheckNobodyHearsLost() {
+    const kv::CheckLost request{plan_.order.lost};
+    std::vector<Environment::Question> questions;
+    for (const std::string& address : survey_.LiveAddresses()) {
+      questions.push_back({address, kv::EncodeRecoveryRequest(request)});
+    }
+    const auto responses = environment_.Ask(questions, kAskTimeoutMs);
+    for (size_t n = 0; n < responses.size(); ++n) {
+      if (absl::IsFailedPrecondition(responses[n].status()))
+        return FailureAt(questions[n].server, responses[n].status());
     }
     return absl::OkStatus();
   }

@@ -23,6 +23,9 @@ struct RecoveryRequestText {
   std::string operator()(const SurveyServer& /*request*/) const {
     return "recovery: survey";
   }
+  std::string operator()(const CheckLost& /*request*/) const {
+    return "recovery: check lost servers";
+  }
   std::string operator()(const ReadReplica& request) const {
     return absl::StrCat("recovery: read group ", request.group.value());
   }

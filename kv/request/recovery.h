@@ -36,7 +36,7 @@ struct ReadReplica {
 };
 
 // Durably: the server ignores the lost servers, moves no slots, and its
-// replicas of the broken groups accept no more entries.
+// replicas of the broken groups accept no more entries. Fails like CheckLost.
 struct RaiseBarrier {
   RecoveryOrder order;
   std::string plan;  // kept for an operator who has lost the plan
@@ -80,10 +80,18 @@ struct AdoptOwners {
   static auto Fields(auto& self) { return std::tie(self.id, self.group); }
 };
 
+// FAILED_PRECONDITION if the server hears from one of these. Servers before
+// 0.6.0 respond with INVALID_ARGUMENT.
+struct CheckLost {
+  std::vector<raft::NodeId> lost;
+
+  static auto Fields(auto& self) { return std::tie(self.lost); }
+};
+
 // ChangeRecovery is for the leader of group 0.
-using RecoveryRequest =
-    std::variant<SurveyServer, ReadReplica, RaiseBarrier, LiftBarrier,
-                 PromoteSeed, ListHoldings, AdoptOwners, ChangeRecovery>;
+using RecoveryRequest = std::variant<SurveyServer, ReadReplica, RaiseBarrier,
+                                     LiftBarrier, PromoteSeed, ListHoldings,
+                                     AdoptOwners, ChangeRecovery, CheckLost>;
 
 // Of an encoded request or response.
 inline constexpr size_t kMaxRecoveryMessageBytes = 16 << 20;

@@ -147,6 +147,8 @@ class Host::Impl final : public Host {
   void OnPeerGone(raft::NodeId peer) override;
   void OnPeerBacklog(raft::NodeId peer) override {
     pulse_.Heard(peer);
+    // A link that is too slow even for a probe counts as broken.
+    if (health_->Stats().unreachable.contains(peer)) return;
     PostToLoops([peer](Loop& loop, Turn&) {
       for (const auto& replica : loop.replicas()) replica->PeerDelayed(peer);
     });
@@ -181,7 +183,7 @@ class Host::Impl final : public Host {
     }
     WatchDisk();
     ReportZone();
-    WatchLeaders();
+    if (++health_ticks_ % options_.raft.ticks_per_second == 0) health_->Tick();
     for (raft::NodeId node : pulse_.Tick()) {
       PostToLoops(
           [node](Loop& loop, Turn& turn) { loop.PeerSilent(node, turn); });
@@ -250,7 +252,6 @@ class Host::Impl final : public Host {
   }
   // Repeated until the cluster map has it.
   void ReportZone();
-  void WatchLeaders();
   // In the background.
   void TellLoad();
   void OnNewMap();
@@ -269,7 +270,7 @@ class Host::Impl final : public Host {
   std::atomic<bool> receiving_{false};       // slots or a new replica
   NodePulse pulse_;
   const std::shared_ptr<ServerHealth> health_ = std::make_shared<ServerHealth>(
-      options_.self, parts_.maps, parts_.transport);
+      options_.self, parts_.maps, parts_.transport, &pulse_);
   MapSpreader spreader_;
   DirectoryClient directory_;
   NodeReports reports_;  // the background's
@@ -277,8 +278,8 @@ class Host::Impl final : public Host {
   Flusher flusher_;
   SnapshotStore store_;
   std::vector<std::unique_ptr<Loop>> loops_;
-  RecoveryAgent recovery_{options_.self, &parts_, &loops_,
-                          &directory_,   &guard_, gate_};
+  RecoveryAgent recovery_{options_.self, &parts_, &loops_, &directory_,
+                          &guard_,       &pulse_, gate_};
 };
 
 void Host::Impl::Submit(std::vector<Operation> operations) {
@@ -367,7 +368,8 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
       return;
     case NodeMessage::Kind::kUnreachable:
     case NodeMessage::Kind::kObstacle:
-      health_->OnMessage(from, message.kind);
+    case NodeMessage::Kind::kHealth:
+      health_->OnMessage(from, message);
       return;
     case NodeMessage::Kind::kRoom: {
       auto report = DecodeRoomReport(message.payload);
@@ -468,15 +470,6 @@ void Host::Impl::ReportZone() {
   directory_.Send(kv::SetZone{options_.self, options_.zone});
 }
 
-void Host::Impl::WatchLeaders() {
-  if (++health_ticks_ % options_.raft.ticks_per_second != 0) return;
-  std::vector<raft::NodeId> leaders;
-  for (const auto& loop : loops_) loop->AddLeaders(&leaders);
-  std::erase(leaders, options_.self);
-  std::ranges::sort(leaders);
-  health_->Tick(leaders);
-}
-
 void Host::Impl::OnNewMap() {
   guard_.OnNewMap();
   directory_.neighbors().OnNewMap();
@@ -500,10 +493,14 @@ void Host::Impl::OnNewMap() {
 
 void Host::Impl::CollectStats(absl::AnyInvocable<void(HostStats)> done) {
   HostStats stats;
-  stats.map_epoch = parts_.maps->Get()->epoch;
+  const MapHolder::Map map = parts_.maps->Get();
+  stats.map_epoch = map->epoch;
   stats.store_flushes = flusher_.flushes();
   stats.self = options_.self;
   stats.health = health_->Stats();
+  for (const kv::NodeInfo& node : map->nodes) {
+    if (pulse_.Hears(node.id)) stats.heard_peers.push_back(node.id);
+  }
   auto gather = std::make_shared<Gather<HostStats>>(
       loops_.size(), std::move(stats),
       [done = std::move(done)](HostStats all) mutable {

@@ -363,8 +363,9 @@ void Loop::BalanceLeaders(Turn& turn) {
     groups.push_back(replica->BalanceView());
     absl::c_copy_if(groups.back().voters,
                     std::back_inserter(groups.back().preferred), preferred);
-    std::erase_if(groups.back().able,
-                  [this](raft::NodeId peer) { return !IsGoodLeader(peer); });
+    std::erase_if(groups.back().able, [this](raft::NodeId peer) {
+      return AilmentOf(peer) != Ailment::kNone;
+    });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {
     LogInfo(EventType::kLeader, move.group, ": transferring leadership to ",
@@ -379,9 +380,9 @@ void Loop::BalanceLeaders(Turn& turn) {
   }
 }
 
-bool Loop::IsGoodLeader(raft::NodeId peer) const {
-  return !conditions_->IsLow(peer) && !health_->WasObstacle(peer) &&
-         parts_.transport->Connected(peer);
+Ailment Loop::AilmentOf(raft::NodeId peer) const {
+  const Ailment told = health_->AilmentOf(peer);
+  return conditions_->IsLow(peer) ? std::max(told, Ailment::kLowDisk) : told;
 }
 
 void Loop::GiveWay(Turn& turn) {
@@ -393,7 +394,7 @@ void Loop::GiveWay(Turn& turn) {
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
     replica->GiveWay(health_,
-                     [this](raft::NodeId peer) { return IsGoodLeader(peer); });
+                     [this](raft::NodeId peer) { return AilmentOf(peer); });
     replica->Touch(turn);
   }
 }
@@ -402,8 +403,9 @@ void Loop::HandOverForSpace(Turn& turn) {
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;
     replica->Touch(turn);
-    replica->HandOverTo(
-        [this](raft::NodeId peer) { return !conditions_->IsLow(peer); });
+    replica->HandOverTo([this](raft::NodeId peer) {
+      return AilmentOf(peer) < Ailment::kLowDisk;
+    });
   }
 }
 
@@ -497,11 +499,6 @@ raft::NodeId Loop::LeaderOf(raft::GroupId group) const {
   const std::lock_guard lock(published_mutex_);
   const auto found = leaders_.find(group);
   return found == leaders_.end() ? raft::NodeId() : found->second;
-}
-
-void Loop::AddLeaders(std::vector<raft::NodeId>* leaders) const {
-  const std::lock_guard lock(published_mutex_);
-  for (const auto& [group, leader] : leaders_) leaders->push_back(leader);
 }
 
 void Loop::SendMessages(Turn& turn) {

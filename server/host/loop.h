@@ -116,7 +116,6 @@ class Loop {
     return leaderless_.load(std::memory_order_relaxed) == 0;
   }
   raft::NodeId LeaderOf(raft::GroupId group) const;
-  void AddLeaders(std::vector<raft::NodeId>* leaders) const;
   // As Host::ReadReplica().
   ReplicaValues ReadReplica(raft::GroupId group,
                             absl::Span<const absl::string_view> keys,
@@ -150,8 +149,7 @@ class Loop {
   void HandOverForSpace(Turn& turn);
   // Hands over the groups for which this node is the obstacle.
   void GiveWay(Turn& turn);
-  // Whether this node may make the peer a leader without need.
-  bool IsGoodLeader(raft::NodeId peer) const;
+  Ailment AilmentOf(raft::NodeId peer) const;
   void HandleDurable(DurableEvent event, Turn& turn);
   // Those in which something waits.
   void TouchWaiting(Turn& turn);

@@ -61,12 +61,13 @@ kv::SettleSlots SettlementOf(const kv::ClusterMap& map, raft::GroupId group) {
 RecoveryAgent::RecoveryAgent(raft::NodeId self, const HostParts* parts,
                              const std::vector<std::unique_ptr<Loop>>* loops,
                              DirectoryClient* directory, RecoveryGuard* guard,
-                             std::shared_ptr<Gate> gate)
+                             const NodePulse* pulse, std::shared_ptr<Gate> gate)
     : self_(self),
       parts_(*parts),
       loops_(*loops),
       directory_(directory),
       guard_(guard),
+      pulse_(pulse),
       gate_(std::move(gate)) {}
 
 absl::Status RecoveryAgent::Start() {
@@ -102,6 +103,22 @@ Loop& RecoveryAgent::LoopOf(raft::GroupId group) const {
 
 void RecoveryAgent::On(const kv::SurveyServer& /*request*/, Done done) {
   SurveyLoop(0, {}, std::move(done));
+}
+
+void RecoveryAgent::On(const kv::CheckLost& request, Done done) {
+  done(EmptyOr(CheckSilent(request)));
+}
+
+absl::Status RecoveryAgent::CheckSilent(const kv::CheckLost& named) const {
+  const Barrier was = barrier();
+  for (const raft::NodeId peer : named.lost) {
+    if (!pulse_->Hears(peer) || (was && was->order.IsLost(peer))) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "this server still hears from ", ServerName(peer),
+        ", which is named as lost. Check the network of the command's host, or "
+        "stop that server if its data is of no use"));
+  }
+  return absl::OkStatus();
 }
 
 void RecoveryAgent::SurveyLoop(size_t number, kv::SurveyReport report,
@@ -218,6 +235,7 @@ void RecoveryAgent::On(const kv::RaiseBarrier& request, Done done) {
              order.number <= (*barrier)->order.number)) {
           return AnotherPlan();
         }
+        if (absl::Status s = CheckSilent({order.lost}); !s.ok()) return s;
         LogWarn(EventType::kMembership, "recovery: rejecting ",
                 order.lost.size(), " lost servers from now on");
         *barrier = kv::RecoveryBarrier{order, request.plan};

@@ -29,7 +29,7 @@ class RecoveryAgent {
   RecoveryAgent(raft::NodeId self, const HostParts* parts,
                 const std::vector<std::unique_ptr<Loop>>* loops,
                 DirectoryClient* directory, RecoveryGuard* guard,
-                std::shared_ptr<Gate> gate);
+                const NodePulse* pulse, std::shared_ptr<Gate> gate);
 
   // Before the first request or message: takes up the saved barrier.
   absl::Status Start();
@@ -43,6 +43,7 @@ class RecoveryAgent {
   using LeaderCall = absl::AnyInvocable<void(Replica&, MapHolder::Map, Done)>;
 
   void On(const kv::SurveyServer& request, Done done);
+  void On(const kv::CheckLost& request, Done done);
   void On(const kv::ReadReplica& request, Done done);
   void On(const kv::RaiseBarrier& request, Done done);
   void On(const kv::LiftBarrier& request, Done done);
@@ -54,6 +55,7 @@ class RecoveryAgent {
   Barrier barrier() const;
   // Changes take turns in the background, and count once they are durable.
   void ChangeBarrier(BarrierChange change, Done done);
+  absl::Status CheckSilent(const kv::CheckLost& named) const;
   bool HasBegun(const kv::RecoveryBarrier& barrier) const;
   absl::Status MayBegin(const kv::PromoteSeed& request,
                         const Barrier& barrier) const;
@@ -73,6 +75,7 @@ class RecoveryAgent {
   const std::vector<std::unique_ptr<Loop>>& loops_;
   DirectoryClient* const directory_;
   RecoveryGuard* const guard_;
+  const NodePulse* const pulse_;
   const std::shared_ptr<Gate> gate_;
   std::atomic<int> jobs_{0};  // in the background
   mutable std::mutex mutex_;  // guards barrier_

@@ -380,9 +380,12 @@ std::optional<KeeperAction> GroupKeeper::ReplaceSilent(const View& view,
 
 NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
   std::vector<SpareNode> open;
+  // One that was given up is still better than one that is silent.
+  const raft::PeerProgress* present = Find(view.core, out);
+  const bool silent = present != nullptr && !present->recently_active;
   for (const SpareNode& spare : view.spares) {
     if (spare.connected && !view.group.Concerns(spare.id) &&
-        !given_up_.contains(spare.id) &&
+        (silent || !given_up_.contains(spare.id)) &&
         (!view.has_space || view.has_space(spare.id))) {
       open.push_back(spare);
     }
@@ -392,7 +395,7 @@ NodeId GroupKeeper::ChooseSpare(const View& view, NodeId out) const {
   const raft::GroupId first = FirstSibling(view);
   const NodeIds staying = Minus(view.group.target, {out});
   const auto rank = [&](const SpareNode& spare) {
-    return std::tuple(!Has(taken, spare.id),
+    return std::tuple(given_up_.contains(spare.id), !Has(taken, spare.id),
                       kv::VotersInSameZone(view.nodes, staying, spare.id),
                       spare.places, Preference(first, spare.id));
   };

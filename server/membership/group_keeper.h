@@ -35,7 +35,7 @@
 //
 // Who takes the place of a silent X: of the active nodes that are connected,
 // are not in the group, may have another place (the map's groups_per_five) and
-// were not given up lately
+// were not given up lately (or else, if X is silent, of those that were)
 //   1. one that has taken the place of X in a sibling group: one that has all
 //      others of this group's target in its own, and has X no more,
 //   2. then one in the zone that has the fewest of the other voters,
@@ -76,7 +76,7 @@ struct KeeperOptions {
   // A voter that is silent for so long is replaced by a spare; 0: never.
   uint64_t replace_after_ticks = 0;
   // Who is to join and is silent for so long is given up for a spare, and for
-  // ten times as long not chosen again.
+  // ten times as long it is the last choice.
   uint64_t candidate_timeout_ticks = 1500;
   // A change is sent to the directory again after so long without a new map.
   uint64_t repeat_ticks = 50;

@@ -1,5 +1,6 @@
 #include "server/membership/node_pulse.h"
 
+#include <algorithm>
 #include <cstring>
 #include <string>
 
@@ -94,6 +95,13 @@ bool NodePulse::IsHeard(raft::NodeId id) const {
   const std::lock_guard lock(mutex_);
   const auto it = nodes_.find(id);
   return it != nodes_.end() && it->second.heard;
+}
+
+bool NodePulse::Hears(raft::NodeId id) const {
+  if (id == options_.self || !transport_->Connected(id)) return false;
+  if (IsHeard(id)) return true;
+  const std::lock_guard lock(mutex_);
+  return std::ranges::count(partners_, id) == 0;
 }
 
 }  // namespace kv739::server

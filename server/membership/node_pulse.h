@@ -46,6 +46,8 @@ class NodePulse {
   void Gone(raft::NodeId node);
 
   bool IsHeard(raft::NodeId node) const;
+  // Whether it is connected and, if it must send pulses here, not silent.
+  bool Hears(raft::NodeId node) const;
   // Always false if no pulses are sent.
   bool IsSilent(raft::NodeId node) const {
     return options_.interval_ticks > 0 && !IsHeard(node);

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/base/fields.h"
 #include "raft/planted.h"
-#include "raft/probe.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -16,9 +16,20 @@ constexpr uint64_t kSlowDiskSeconds = 15;
 
 }  // namespace
 
-void ServerHealth::Tick(const std::vector<raft::NodeId>& leaders) {
-  std::vector<raft::NodeId> due;
-  std::vector<raft::NodeId> unreachable;
+void ServerHealth::Tick() {
+  using Kind = NodeMessage::Kind;
+  std::vector<Probe> due;
+  std::vector<Probe> late;
+  std::vector<std::pair<raft::NodeId, NodeMessage>> messages;
+  Report own;
+  std::set<raft::NodeId> voters;
+  const MapHolder::Map map = maps_->Get();
+  for (const kv::GroupInfo& group : map->groups) {
+    if (!group.Concerns(self_)) continue;
+    own.ailment = std::max(own.ailment, OwnAilment(group.members));
+    voters.insert(group.members.begin(), group.members.end());
+  }
+  voters.erase(self_);
   {
     const std::lock_guard lock(mutex_);
     ++now_;
@@ -27,43 +38,69 @@ void ServerHealth::Tick(const std::vector<raft::NodeId>& leaders) {
     };
     std::erase_if(complaints_, expired);
     std::erase_if(obstacles_, expired);
-    for (const raft::NodeId leader : leaders) targets_.try_emplace(leader);
-    // A former leader is probed until it can be reached again.
-    std::erase_if(targets_, [&](const auto& entry) {
-      return !transport_->Connected(entry.first) ||
-             (entry.second.failures == 0 &&
-              !std::ranges::binary_search(leaders, entry.first));
-    });
+    std::erase_if(reports_, [&](auto& r) { return r.second.until <= now_; });
+    Compare(voters, own);
     for (auto& [peer, target] : targets_) {
-      if (target.unreachable()) unreachable.push_back(peer);
-      if (target.probe_at > now_) continue;
-      target.probe_at = UINT64_MAX;
-      due.push_back(peer);
+      messages.push_back({peer, {Kind::kHealth, kv::EncodeFields(own)}});
+      if (target.unreachable())
+        messages.push_back({peer, {Kind::kUnreachable, ""}});
+      if (obstacles_.contains(self_))
+        messages.push_back({peer, {Kind::kObstacle, ""}});
+      // A probe has less time if another voter has responded.
+      if (target.probing && now_ >= target.probe_at + kProbeSeconds / 2 &&
+          own.reached.size() > (target.failures == 0 ? 1u : 0u))
+        late.emplace_back(peer, target.probe_at);
+      if (target.probe_at > now_ || target.probing) continue;
+      target = {now_, true, target.failures, target.why};
+      due.emplace_back(peer, now_);
     }
   }
-  for (const raft::NodeId peer : due) {
-    transport_->Probe(
-        peer, [weak = weak_from_this(), peer](const absl::Status& outcome) {
-          if (const auto self = weak.lock()) self->OnProbed(peer, outcome);
-        });
+  for (const Probe& probe : late)
+    OnProbed(probe, absl::DeadlineExceededError("no response within 2s"));
+  for (const Probe& probe : due) {
+    transport_->Probe(probe.first,
+                      [weak = weak_from_this(), probe](const auto& end) {
+                        if (const auto self = weak.lock())
+                          self->OnProbed(probe, end);
+                      });
   }
-  for (const raft::NodeId peer : unreachable) {
-    transport_->SendToNode(peer, {NodeMessage::Kind::kUnreachable, ""});
-  }
-  if (WasObstacle(self_)) TellObstacle();
+  for (const auto& [peer, message] : messages)
+    transport_->SendToNode(peer, message);
 }
 
-void ServerHealth::OnProbed(raft::NodeId peer, const absl::Status& outcome) {
+void ServerHealth::Compare(const std::set<raft::NodeId>& voters, Report& own) {
+  std::set<raft::NodeId> reached;  // by others
+  cut_off_ = shunned_ = false;
+  for (const auto& [peer, report] : reports_) {
+    reached.insert(report.reached.begin(), report.reached.end());
+    shunned_ |= own.ailment == Ailment::kUnreachable &&
+                complaints_.size() > 1 && report.ailment != own.ailment;
+  }
+  auto targets = std::exchange(targets_, {});
+  Deadlines missed = std::exchange(missed_, {});
+  for (const raft::NodeId voter : voters) {
+    const int failures =
+        pulse_->Hears(voter) ? (targets_[voter] = targets[voter]).failures : 1;
+    if (failures == 0) own.reached.push_back(voter);
+    if (failures <= 0 || !reached.contains(voter)) continue;
+    missed_[voter] = missed.try_emplace(voter, now_).first->second;
+    // By then, the other server's probe is newer than the first failure here.
+    cut_off_ |= now_ - missed_[voter] >= kProbeSeconds + kHealthMessageSeconds;
+  }
+}
+
+void ServerHealth::OnProbed(Probe probe, const absl::Status& outcome) {
+  const raft::NodeId peer = probe.first;
   {
     const std::lock_guard lock(mutex_);
-    const auto found = targets_.find(peer);
-    if (found == targets_.end()) return;
-    const Target before = found->second;
-    found->second = outcome.ok()
-                        ? Target{now_ + kProbeSeconds, 0, ""}
-                        : Target{now_, std::min(before.failures + 1, 2),
-                                 std::string(outcome.message())};
-    if (found->second.unreachable() == before.unreachable()) return;
+    if (!targets_.contains(peer)) return;
+    Target& target = targets_[peer];
+    if (!target.probing || target.probe_at != probe.second) return;
+    const bool was_unreachable = target.unreachable();
+    const int failures = outcome.ok() ? 0 : target.failures > 0 ? 2 : 1;
+    target = {outcome.ok() ? now_ + kProbeSeconds : now_, false, failures,
+              std::string(outcome.message())};
+    if (target.unreachable() == was_unreachable) return;
   }
   if (outcome.ok()) {
     return LogInfo(EventType::kServer, "server ", peer,
@@ -75,10 +112,16 @@ void ServerHealth::OnProbed(raft::NodeId peer, const absl::Status& outcome) {
           "); check the firewall and the DNS record of its address");
 }
 
-void ServerHealth::OnMessage(raft::NodeId from, NodeMessage::Kind kind) {
+void ServerHealth::OnMessage(raft::NodeId from, const NodeMessage& message) {
   const std::lock_guard lock(mutex_);
-  (kind == NodeMessage::Kind::kObstacle ? obstacles_ : complaints_)[from] =
-      now_ + kHealthMessageSeconds;
+  const uint64_t until = now_ + kHealthMessageSeconds;
+  if (message.kind == NodeMessage::Kind::kObstacle) {
+    obstacles_[from] = until;
+  } else if (message.kind == NodeMessage::Kind::kUnreachable) {
+    complaints_[from] = until;
+  } else if (auto report = kv::DecodeFields<Report>(message.payload)) {
+    reports_[from] = {report->ailment, std::move(report->reached), until};
+  }
 }
 
 void ServerHealth::NoteSlowDisk() {
@@ -95,53 +138,49 @@ void ServerHealth::NoteSlowDisk() {
 
 bool ServerHealth::HasTrouble() const {
   const std::lock_guard lock(mutex_);
-  return !complaints_.empty() || slow_disk_until_ > now_;
+  return !complaints_.empty() || slow_disk_until_ > now_ || cut_off_;
 }
 
-bool ServerHealth::IsObstacle(const std::vector<raft::NodeId>& voters) {
-  if (KV739_PLANTED(I5_obstacle_keeps_leading)) return false;
-  {
-    const std::lock_guard lock(mutex_);
-    const auto others = std::ssize(voters) - std::ranges::count(voters, self_);
-    const auto complaining = std::ranges::count_if(
-        voters,
-        [this](raft::NodeId voter) { return complaints_.contains(voter); });
-    if (slow_disk_until_ <= now_ &&
-        (complaining == 0 || 2 * complaining < others))
-      return false;
+Ailment ServerHealth::OwnAilment(
+    const std::vector<raft::NodeId>& voters) const {
+  if (KV739_PLANTED(I5_obstacle_keeps_leading)) return Ailment::kNone;
+  const std::lock_guard lock(mutex_);
+  size_t complaining = 0;
+  size_t reaching = 0;
+  for (const raft::NodeId voter : voters) {
+    complaining += complaints_.count(voter);
+    reaching += voter == self_ ||
+                (!complaints_.contains(voter) && pulse_->Hears(voter));
   }
-  KV739_PROBE(server_is_the_obstacle);
-  NoteObstacle();
-  return true;
+  if (KV739_PLANTED(I6_one_witness_deposes)) --reaching;
+  if (complaining > 0 && 2 * reaching <= voters.size())
+    return Ailment::kUnreachable;
+  if (slow_disk_until_ > now_) return Ailment::kSlowDisk;
+  return cut_off_ || complaining > 1 ? Ailment::kCutOff : Ailment::kNone;
 }
 
 void ServerHealth::NoteObstacle() {
-  {
-    const std::lock_guard lock(mutex_);
-    if (!obstacles_.insert_or_assign(self_, now_ + kObstacleSeconds).second)
-      return;
-  }
-  TellObstacle();
-}
-
-void ServerHealth::TellObstacle() {
-  const MapHolder::Map map = maps_->Get();
-  for (const kv::NodeInfo& node : map->nodes) {
-    if (node.id == self_ || !transport_->Connected(node.id)) continue;
-    transport_->SendToNode(node.id, {NodeMessage::Kind::kObstacle, ""});
-  }
-}
-
-bool ServerHealth::WasObstacle(raft::NodeId peer) const {
   const std::lock_guard lock(mutex_);
-  return obstacles_.contains(peer);
+  obstacles_[self_] = now_ + kObstacleSeconds;
+}
+
+Ailment ServerHealth::AilmentOf(raft::NodeId peer) const {
+  if (!transport_->Connected(peer)) return Ailment::kUnreachable;
+  const std::lock_guard lock(mutex_);
+  Ailment seen = obstacles_.contains(peer) ? Ailment::kRecent : Ailment::kNone;
+  if (KV739_PLANTED(I6_one_witness_deposes))
+    return seen == Ailment::kRecent ? Ailment::kUnreachable : seen;
+  if (targets_.contains(peer) && targets_.at(peer).failures > 0)
+    seen = Ailment::kCutOff;
+  if (!reports_.contains(peer)) return seen;
+  return std::max(seen, reports_.at(peer).ailment);
 }
 
 HealthStats ServerHealth::Stats() const {
   const std::lock_guard lock(mutex_);
-  HealthStats stats{.slow_disk = slow_disk_until_ != 0 &&
-                                 slow_disk_until_ + kObstacleSeconds >
-                                     now_ + kSlowDiskSeconds};
+  HealthStats stats{.cut_off = cut_off_, .shunned = shunned_};
+  const uint64_t until = slow_disk_until_ + kObstacleSeconds - kSlowDiskSeconds;
+  stats.slow_disk = slow_disk_until_ != 0 && until > now_;
   for (const auto& [peer, target] : targets_) {
     if (target.unreachable()) stats.unreachable[peer] = target.why;
   }

@@ -131,6 +131,7 @@ class Builder {
     Gauge("raft_node_health",
           "1 if the server responds and its disk makes progress, otherwise 0.",
           source.healthy ? 1 : 0);
+    Gauge("kv739_ready", "1 if /readyz succeeds, otherwise 0.", source.ready);
     Family(&out_, MetricType::Gauge, "kv739_build_info",
            "Always 1; the labels identify the build.")
         .Add({{"version", kVersion}, {"revision", kGitRevision}}, 1);
@@ -312,12 +313,15 @@ void Builder::Replicas(const std::vector<ReplicaStats>& replicas) {
   {
     Family lag(&out_, kGauge, "raft_replication_lag",
                "Entries of the leader's Raft log that a peer has not "
-               "acknowledged; leaders only.");
+               "acknowledged; leaders only, and absent while it is unknown.");
     for (const R& replica : replicas) {
       if (replica.core.soft.role != raft::Role::kLeader) continue;
       for (const auto& [address, peer] : ByAddress(replica.core.peers)) {
         const uint64_t last = replica.core.last_index.value();
         const uint64_t match = peer->match.value();
+        // A new leader knows a peer's log only when the peer has responded.
+        if (match == 0 && !(peer->needs_snapshot && peer->recently_active))
+          continue;
         Labels labels = GroupLabel(replica.group);
         labels.push_back({"peer", address});
         lag.Add(std::move(labels),
@@ -718,8 +722,10 @@ void Builder::Redis(const RedisCounts& counts) {
 void Builder::Impairments(const HostStats& host) {
   std::set<std::pair<std::string, std::string>> found;
   if (host.health.slow_disk) found.emplace(address_of_(host.self), "slow_disk");
-  for (const auto& [peer, why] : host.health.unreachable)
-    found.emplace(address_of_(peer), "unreachable");
+  if (host.health.cut_off) found.emplace(address_of_(host.self), "cut_off");
+  for (const auto& [peer, why] : host.health.unreachable) {
+    if (!host.health.cut_off) found.emplace(address_of_(peer), "unreachable");
+  }
   for (const ReplicaStats& replica : host.replicas) {
     for (const raft::PeerProgress& peer : replica.core.peers) {
       if (peer.behind && peer.recently_active && !peer.learner)

@@ -33,6 +33,7 @@ struct PeerConnectionStats {
 // All that one scrape tells. What is not known is left out.
 struct MetricsSource {
   bool healthy = false;
+  bool ready = false;
   uint64_t host_timeouts = 0;
   std::optional<HostStats> host;
   std::optional<wal::WalStats> wal;

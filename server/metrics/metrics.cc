@@ -153,6 +153,8 @@ class Scraper : public std::enable_shared_from_this<Scraper> {
     }
     source.healthy = source.host && !source.host->stopping &&
                      source.condition.Works(options_.max_sync);
+    source.ready =
+        parts_.server && WhyNotReady(parts_.server(), source.host).empty();
     std::vector<prometheus::MetricFamily> families = stats_.Collect();
     for (auto& family : MakeMetricFamilies(source, parts_.address_of)) {
       families.push_back(std::move(family));

@@ -23,6 +23,7 @@
 #include "server/http/server.h"
 #include "server/metrics/condition.h"
 #include "server/metrics/metric_families.h"
+#include "server/metrics/readiness.h"
 
 namespace kv739::server {
 
@@ -45,6 +46,7 @@ struct MetricsParts {
   std::function<void(absl::AnyInvocable<void(HostStats)>)> host;
   std::function<std::string(raft::NodeId)> address_of;
   // May be left out.
+  std::function<ServerState()> server;
   std::function<wal::WalStats()> wal;
   std::function<std::vector<PeerConnectionStats>()> peers;
   std::function<Condition()> condition;

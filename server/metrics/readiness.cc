@@ -68,6 +68,8 @@ std::vector<std::string> WhyNotReady(const ServerState& server,
     reasons.emplace_back(kNoResponseReason);
     return reasons;
   }
+  if (host->health.shunned)
+    reasons.emplace_back("most other voters cannot connect to this server");
   const auto add = [&reasons](raft::GroupId group, absl::string_view why) {
     if (why.empty()) return;
     reasons.push_back(absl::StrCat("group ", group.value(), ": ", why));

@@ -34,7 +34,7 @@ uint64_t Nanos(absl::Duration duration) {
 
 bool IsNodeMessageKind(uint32_t kind) {
   return kind >= static_cast<uint32_t>(NodeMessage::Kind::kMap) &&
-         kind <= static_cast<uint32_t>(NodeMessage::Kind::kObstacle);
+         kind <= static_cast<uint32_t>(NodeMessage::Kind::kHealth);
 }
 
 // A batch without messages.

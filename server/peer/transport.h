@@ -41,9 +41,10 @@ struct NodeMessage {
     kBacklog = 14,       // no payload: kv::Engine::backlog(); level 10
     kDiskCritical = 15,  // no payload: it is at its floor; levels 10 to 12
     kRoster = 16,        // server/membership/neighbors.h; level 10
-    // No payload; see server/membership/server_health.h.
+    // See server/membership/server_health.h.
     kUnreachable = 17,  // the sender cannot connect to the receiver
-    kObstacle = 18,     // the sender should not be made a leader
+    kObstacle = 18,     // the sender has lately had to hand over
+    kHealth = 19,       // the sender's ailment, and whom it can connect to
   };
   Kind kind = Kind::kMap;
   std::string payload;

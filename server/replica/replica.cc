@@ -277,16 +277,33 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
 }
 
 void Replica::GiveWay(ServerHealth* health,
-                      absl::FunctionRef<bool(raft::NodeId)> suits) {
+                      absl::FunctionRef<Ailment(raft::NodeId)> ailment_of) {
   raft::CoreStatus status = core_->Status();
-  if (!health->IsObstacle(status.configuration.voters)) return;
-  std::erase_if(status.peers,
-                [&](const auto& peer) { return !suits(peer.id); });
+  const Ailment own = health->OwnAilment(status.configuration.voters);
+  if (own == Ailment::kNone) return giving_way_.End();
+  KV739_PROBE(server_is_the_obstacle);
+  health->NoteObstacle();
+  // The first attempt goes to the best voters, and later ones to any better.
+  Ailment best = own;
+  for (const raft::PeerProgress& peer : status.peers) {
+    if (peer.learner || peer.behind) continue;
+    best = std::min(best, ailment_of(peer.id));
+  }
+  if (best == own || status.transferring) return;
+  std::erase_if(status.peers, [&](const auto& peer) {
+    if (peer.learner || ailment_of(peer.id) >= own) return true;
+    return !giving_way_.begun() && ailment_of(peer.id) > best;
+  });
+  // A transfer cannot end in time on a very slow link, but an election can.
+  if (own == Ailment::kUnreachable && giving_way_.begun() &&
+      2 * status.peers.size() > status.configuration.voters.size())
+    return core_->Resign();
   const raft::NodeId target = giving_way_.Next(status, context_.ticks);
   if (!target || !core_->TransferLeadership(target).ok()) return;
   LogWarn(EventType::kLeader, group_, ": transferring leadership to ", target,
-          health->Stats().slow_disk
-              ? ", because this server's disk is slow"
+          own == Ailment::kSlowDisk ? ", because this server's disk is slow"
+          : own == Ailment::kCutOff
+              ? ", because this server is cut off from some voters"
               : ", because other servers cannot connect to this one");
 }
 

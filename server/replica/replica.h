@@ -84,10 +84,10 @@ class Replica {
   LeaderBalance::Group BalanceView() const;
   bool TakeSlowDisk() { return core_->TakeSlowDisk(); }
   bool TakeDiskStall() { return core_->TakeDiskStall(); }
-  // Of a leader, once a second while its server has trouble: hands over if it
-  // is the obstacle, and stays if no voter `suits`.
+  // Of a leader, once a second while its server has trouble: hands over to the
+  // voter with the least ailment, if that is less than its own.
   void GiveWay(ServerHealth* health,
-               absl::FunctionRef<bool(raft::NodeId)> suits);
+               absl::FunctionRef<Ailment(raft::NodeId)> ailment_of);
 
   ReplicaTask& task(const TaskType* type);
   void WakeTasks();

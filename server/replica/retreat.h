@@ -24,6 +24,7 @@ class Retreat {
 
   // Who is to be asked now; none: nobody. Of a leader, at every tick.
   raft::NodeId Next(const raft::CoreStatus& status, uint64_t now);
+  bool begun() const { return !asked_.empty() || not_before_ > 0; }
   // It leads no more, or all is well again.
   void End() { *this = Retreat(); }
 

@@ -195,6 +195,7 @@ struct HostStats : LoopStats {
   bool stopping = false;
   raft::NodeId self;
   HealthStats health;
+  std::vector<raft::NodeId> heard_peers;
 };
 
 }  // namespace kv739::server

@@ -419,6 +419,8 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
           out.add_warnings(absl::StrCat(
               ServerName(peer), " is unreachable from ", address, ": ", why));
         }
+        for (const raft::NodeId peer : stats.heard_peers)
+          out.add_heard_peers(peer.value());
         if (stats.health.slow_disk)
           out.add_warnings(address +
                            " has a slow disk, which has delayed writes in the "

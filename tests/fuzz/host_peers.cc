@@ -462,7 +462,8 @@ class Node {
       default:
         message.payload = std::string(in_->Bytes(200));
         if (in_->Below(4) == 0)
-          message.kind = server::NodeMessage::Kind::kRoster;
+          message.kind = in_->Bool() ? server::NodeMessage::Kind::kRoster
+                                     : server::NodeMessage::Kind::kHealth;
         if (in_->Bool()) {
           std::string head = {1, 0};
           kv::AppendFixed64(&head, Group().value());

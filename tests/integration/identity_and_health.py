@@ -216,6 +216,34 @@ class Health(Case):
             Network.configure(self.hosts[n].enter, f"rule delete {rule}")
         self.cluster.wait_until_ready()
 
+    def test_a_follower_without_new_connections_costs_only_itself(self):
+        self.start_all()
+        self.lead(0)
+        for n in (0, 1):
+            for source, target in ((n, 2), (2, n)):
+                Network.configure(self.hosts[source].enter, (
+                    f"rule add to {self.hosts[target].address} ipproto tcp dport 50051 "
+                    "sport 20000-29999 prohibit"))
+        for host in self.hosts[:3]:
+            # Established connections have ports of the earlier range.
+            subprocess.check_call([*host.enter, "sh", "-c",
+                                   "echo 20000 29999 >/proc/sys/net/ipv4/ip_local_port_range"])
+        wait_for("the gauge", lambda: "\nkv739_ready 0" in self.metrics(2))
+        self.await_problem(f"{self.names[2]} is unreachable from")
+        wait_for("its own verdict", lambda: "cannot connect to this" in self.get(2, "/readyz")[1])
+        for n in (0, 1):
+            self.set(n, "key", "value")
+            self.assertIn("\nkv739_ready 1", self.metrics(n))
+        self.assertNotIn("cannot connect to this one", self.running[0].output())
+
+    def test_the_check_waits_for_a_server_that_restarts(self):
+        self.start_all()
+        self.lead(0)
+        self.kill(2)
+        self.await_problem(f"{self.names[2]} is unreachable")
+        self.start(2)
+        self.cluster.kv739("check")
+
     def test_a_follower_is_ready_when_it_has_caught_up_and_gets_each_entry_once(self):
         self.start_all()
         self.lead(0)

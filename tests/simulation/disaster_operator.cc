@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "kv/request/recovery.h"
 #include "tests/simulation/sim_server.h"
 
 namespace kv739::world {
@@ -30,7 +31,11 @@ std::vector<absl::StatusOr<std::string>> DisasterOperator::Ask(
   for (size_t n = 0; n < questions.size(); ++n) {
     SimServer* const server =
         world_->FindServer(kv::Address::Parse(questions[n].server).value());
-    const bool changes = questions[n].request.size() > 2;  // not a survey
+    const auto asked = kv::DecodeRecoveryRequest(questions[n].request);
+    const bool changes = asked.ok() &&
+                         !std::holds_alternative<kv::SurveyServer>(*asked) &&
+                         !std::holds_alternative<kv::CheckLost>(*asked);
+    if (unreachable.contains(questions[n].server)) continue;
     const bool heard = !(changes && Fault(20));
     server->Deliver([server, responses, n, heard,
                      request = questions[n].request] {

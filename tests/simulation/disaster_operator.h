@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,6 +34,8 @@ class DisasterOperator final : public recovery::Environment {
   std::vector<absl::StatusOr<std::string>> Ask(
       const std::vector<Question>& questions, uint64_t timeout_ms) override;
   bool stop_requested() override;
+
+  std::set<std::string> unreachable;  // from the command's host
 
  private:
   bool Fault(uint64_t one_in);

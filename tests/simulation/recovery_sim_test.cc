@@ -80,6 +80,24 @@ TEST_F(RecoveryTest, PlansMustNameExactlyTheLostServers) {
               absl::StatusCode::kFailedPrecondition, "nothing to recover");
 }
 
+TEST_F(RecoveryTest, IsRefusedWhileASurvivorHearsALostServer) {
+  Disaster disaster(2, {5, 1, {0, 1, 2}});
+  disaster.RunUntilLoss();
+  const recovery::Plan plan = disaster.MakePlan().value();
+  disaster.command().unreachable = {"sim:5000"};
+  disaster.world().servers()[0]->Start();
+  disaster.Pass(3 * kSecond);
+  ExpectError(disaster.MakePlan().status(),
+              absl::StatusCode::kFailedPrecondition, "still hears from");
+  ExpectError(ApplyPlan(&disaster.command(), plan).status(),
+              absl::StatusCode::kFailedPrecondition, "still hears from");
+  SimClient* const client = disaster.world().clients()[1].get();
+  disaster.Await(20 * kSecond, [&] {
+    return disaster.Put(client, "filler/key").ok() ? "" : "no write succeeds";
+  });
+  EXPECT_EQ(disaster.world().checks().failure(), "");
+}
+
 TEST_F(RecoveryTest, AnOutdatedPlanChangesNothing) {
   Disaster disaster(2, {5, 1, {0, 1, 2}});
   disaster.RunUntilLoss();

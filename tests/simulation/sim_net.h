@@ -60,7 +60,16 @@ class SimNet {
   bool blocked(int from, int to) const { return LinkOf(from, to).blocks > 0; }
   // Whether a new connection would get through.
   bool CanOpen(int from, int to) const {
-    return !CutOff(from, to) && (calm_ || addresses_[to].refusals == 0);
+    if (CutOff(from, to)) return false;
+    return calm_ || (addresses_[to].refusals == 0 &&
+                     (from >= servers_ || addresses_[from].opens));
+  }
+  // How long a message that is sent now waits behind others.
+  uint64_t Backlog(int from, int to) const;
+  // A probe takes two round trips.
+  uint64_t ProbeNanos(int from, int to) const {
+    return kMillisecond + 2 * (LinkOf(from, to).slow + Backlog(from, to) +
+                               LinkOf(to, from).slow + Backlog(to, from));
   }
   // The map of another cluster's server at that address; null: there is none.
   std::shared_ptr<const kv::ClusterMap> StrangerAt(int server) const;
@@ -78,6 +87,7 @@ class SimNet {
   void Refuse(int server, bool refuse) {
     addresses_[server].refusals += refuse ? 1 : -1;
   }
+  void StopOpening(int server) { addresses_[server].opens = false; }
   void Limit(int from, int to, uint64_t bytes_per_s, uint64_t nanos);
   // A clone of the server `original` calls `peer` from another host.
   void CallAsCopy(int original, int peer);
@@ -95,6 +105,7 @@ class SimNet {
   };
   struct Address {
     int refusals = 0;
+    bool opens = true;  // new connections
     std::shared_ptr<const kv::ClusterMap> stranger;
   };
   struct Connection {

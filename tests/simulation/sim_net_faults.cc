@@ -1,4 +1,5 @@
 // The network's part in the faults of world_health.h.
+#include <algorithm>
 #include <utility>
 #include <variant>
 
@@ -12,6 +13,12 @@ namespace kv739::world {
 
 std::shared_ptr<const kv::ClusterMap> SimNet::StrangerAt(int server) const {
   return calm_ ? nullptr : addresses_[server].stranger;
+}
+
+uint64_t SimNet::Backlog(int from, int to) const {
+  const Link& link = LinkOf(from, to);
+  return link.bytes_per_s == 0 ? 0
+                               : link.free - std::min(link.free, world_->now());
 }
 
 void SimNet::Limit(int from, int to, uint64_t bytes_per_s, uint64_t nanos) {

@@ -52,7 +52,9 @@ void SimServer::Transport::Probe(raft::NodeId peer, ProbeDone done) {
   const bool found =
       target != nullptr && target->running() &&
       server_->world_->net().CanOpen(server_->index_, target->index());
-  server_->After(found ? kMillisecond : 2 * kSecond,
+  server_->After(found ? server_->world_->net().ProbeNanos(server_->index_,
+                                                           target->index())
+                       : 2 * kSecond,
                  [found, done = std::move(done)]() mutable {
                    done(found ? absl::OkStatus()
                               : absl::UnavailableError("no connection"));

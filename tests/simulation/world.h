@@ -82,7 +82,8 @@ struct Result {
   uint64_t zone_losses_checked = 0;  // groups that had to serve during one
   uint64_t copies_rejected = 0;      // calls of cloned machines
   uint64_t backlogs = 0;             // heartbeat intervals of limited links
-  uint64_t obstacles_checked = 0;    // leaders that had to hand over
+  uint64_t sick_checks = 0;  // after the time to recover from a sick server
+  uint64_t obstacles_checked = 0;  // leaders that had to hand over
   // Of the applications.
   uint64_t answered = 0;
   uint64_t unanswered = 0;

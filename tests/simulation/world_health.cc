@@ -23,11 +23,12 @@ bool Health::Alone() const {
   const Profile& p = world_->profile();
   return p.faults.count() == 1 &&
          (p.has(Fault::kRefusedConnections) || p.has(Fault::kLimitedLink) ||
-          p.has(Fault::kSlowSyncs));
+          p.has(Fault::kSlowSyncs) || p.has(Fault::kSickServer));
 }
 
 void Health::Start() {
   if (Alone()) Write();
+  if (world_->profile().has(Fault::kSickServer)) sickness_.Start();
 }
 
 void Health::Write() {
@@ -67,8 +68,7 @@ void Health::Make(Fault fault) {
     return;
   }
   if (Alone() && std::exchange(obstructing_, true)) return;
-  // Later ones may find no target, because former obstacles are left out.
-  const bool must_hand_over = Alone() && obstacles_.empty();
+  const bool must_hand_over = Alone();
   obstacles_.insert(server->index());
   Obstruct(fault, server, true);
   const uint64_t nanos =
@@ -109,7 +109,9 @@ void Health::CheckHandedOver(const SimServer& server) {
 void Health::OnObstacle(const SimServer& server) {
   handed_over_.insert(server.index());
   if (!Alone() && world_->profile().faults.any()) return;
-  if (obstacles_.contains(server.index())) return;
+  if (obstacles_.contains(server.index()) ||
+      sickness_.MayHandOver(server.index()))
+    return;
   world_->checks().Fail(absl::StrCat("P44 server ", server.index(),
                                      " hands over without a cause"));
 }

@@ -16,6 +16,7 @@
 
 #include "raft/core.h"
 #include "tests/simulation/world_profile.h"
+#include "tests/simulation/world_sickness.h"
 #include "tests/support/sim_random.h"
 
 namespace kv739::world {
@@ -28,7 +29,8 @@ class Health {
   using Commits = std::map<raft::GroupId, raft::LogPosition>;
   static constexpr uint64_t kTicksPerCheck = 60;
 
-  Health(World* world, uint64_t seed) : world_(world), random_(seed) {}
+  Health(World* world, uint64_t seed)
+      : world_(world), random_(seed), sickness_(world, seed) {}
 
   void Start();
   void Make(Fault fault);
@@ -49,6 +51,7 @@ class Health {
 
   World* const world_;
   sim::SimRandom random_;
+  Sickness sickness_;
   std::set<int> obstacles_;  // all that there have been
   std::set<int> handed_over_;
   bool obstructing_ = false;

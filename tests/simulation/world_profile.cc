@@ -104,6 +104,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"limited-link", 12, 6'000},
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
+    {"sick-server", 8, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -120,6 +121,7 @@ constexpr uint64_t kZoneStream = 0x20e5;
 constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr uint64_t kHealthStream = 0x4ea174;
+constexpr uint64_t kSicknessStream = 0x51c4;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -230,6 +232,15 @@ void ReconcileTightDisks(const Options& options, sim::SimRandom* random,
     p->faults &= kept;
   }
   p->faults.set(static_cast<size_t>(Fault::kWriteBuffer));
+}
+
+// It is the only fault of its world, unless another kind was requested.
+void ReconcileSickServer(const Options& options, Profile* p) {
+  auto alone =
+      decltype(p->faults)().set(static_cast<size_t>(Fault::kSickServer));
+  if (options.earlier != nullptr || (options.with & ~alone).any())
+    Drop({Fault::kSickServer}, p);
+  if (p->has(Fault::kSickServer)) p->faults = alone;
 }
 
 // A minority may have hardly more than its reserve.
@@ -448,22 +459,26 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom workloads(
       sim::SimRandom(options.seed + kWorkloadStream).Next());
   sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
+  sim::SimRandom sickness(
+      sim::SimRandom(options.seed + kSicknessStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i > static_cast<size_t>(Fault::kQueues)     ? health
-        : i > static_cast<size_t>(Fault::kRanges)   ? workloads
-        : i == static_cast<size_t>(Fault::kZones)   ? zones
-        : i == static_cast<size_t>(Fault::kRanges)  ? ranges
-        : i >= static_cast<size_t>(Fault::kBackups) ? backups
-        : i >= kApplicationKinds                    ? applications
-        : i >= static_cast<size_t>(Fault::kGrowth)  ? growth
-        : i < kLateKinds                            ? random
-                                                    : late;
+        i == static_cast<size_t>(Fault::kSickServer) ? sickness
+        : i > static_cast<size_t>(Fault::kQueues)    ? health
+        : i > static_cast<size_t>(Fault::kRanges)    ? workloads
+        : i == static_cast<size_t>(Fault::kZones)    ? zones
+        : i == static_cast<size_t>(Fault::kRanges)   ? ranges
+        : i >= static_cast<size_t>(Fault::kBackups)  ? backups
+        : i >= kApplicationKinds                     ? applications
+        : i >= static_cast<size_t>(Fault::kGrowth)   ? growth
+        : i < kLateKinds                             ? random
+                                                     : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
     p.faults[i] = (drawn && !calm && !options.without[i]) || options.with[i];
     p.every_ms[i] =
         static_cast<uint32_t>(uint64_t{kKinds[i].every_ms} * pace / 100);
   }
+  ReconcileSickServer(options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {
@@ -472,6 +487,7 @@ Profile DrawProfile(const Options& options) {
   if (p.has(Fault::kPoorMajority) || p.has(Fault::kOldCopy)) KeepGentle(&p);
   static constexpr int kServers[] = {3, 3, 4, 5, 5, 5, 5, 6, 7, 10};
   p.servers = kServers[random.Below(10)];
+  if (p.has(Fault::kSickServer)) p.servers = sickness.Chance(1, 2) ? 3 : 5;
   p.later = static_cast<int>(random.Below(3));
   if (!p.has(Fault::kMembers)) p.later = 0;
   p.clients = static_cast<int>(random.Between(1, 4));

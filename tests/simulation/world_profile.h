@@ -116,6 +116,7 @@ enum class Fault : uint8_t {
   kLimitedLink,
   kSlowSyncs,
   kTightDisks,  // see world_tight_disks.h
+  kSickServer,  // see world_sickness.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

@@ -88,6 +88,16 @@ TEST_F(WorldTest, StrangersAndObstacles) {
   EXPECT_EQ(all.obstacles_checked, 2u);
 }
 
+TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
+  uint64_t checks = 0;
+  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 12); ++seed) {
+    Options options{.seed = seed, .seconds = 44};
+    options.with.set(static_cast<size_t>(Fault::kSickServer));
+    checks += Run(options).sick_checks;
+  }
+  EXPECT_GT(checks, 0u);
+}
+
 // Its syncs outlast an election timeout, so it never leads for five seconds.
 TEST_F(WorldTest, BalancingLeavesOutAServerWhoseDiskStalled) {
   Options options{.seed = 10, .seconds = 40};

@@ -17,7 +17,7 @@
 namespace kv739::admin {
 namespace {
 
-// How long a group may be without a leader before that is a finding.
+// How long a group may lack a leader or a member before that is a finding.
 constexpr absl::Duration kElectionTime = absl::Seconds(5);
 constexpr absl::Duration kBetweenAttempts = absl::Milliseconds(100);
 
@@ -33,6 +33,8 @@ void CheckOnce(ClusterClient* client, const ClusterAnswers& answers,
     if (!due->contains(g.id)) continue;
     if (g.leader.empty()) {
       (*checked)[g.id] = {g.id, "", "no leader", {}};
+      if (g.out_of_reach)
+        (*checked)[g.id].problem = absl::StrCat("it", kOutOfReach);
     } else {
       led[g.leader].add_groups(g.id);
     }
@@ -91,18 +93,28 @@ absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
   for (const GroupView& g : cluster.groups) {
     if (group.value_or(g.id) == g.id) due.insert(g.id);
   }
+  // A leader would not wait for the report of a server that is restarting.
+  const auto recovers = [&](const GroupView& g) {
+    const auto is_late = [](const auto& m) { return m.lags || !m.running; };
+    return due.contains(g.id) &&
+           (!cluster.Settled() || absl::c_any_of(g.members, is_late));
+  };
+  const absl::Time until = SteadyNow() + std::min(kElectionTime, timeout / 8);
   CheckedGroups checked;
   for (absl::Duration waited;;) {
+    const bool waits =
+        SteadyNow() < until && absl::c_any_of(cluster.groups, recovers);
     const absl::Duration left =
         absl::Ceil(end - SteadyNow(), absl::Milliseconds(100));
-    CheckOnce(client, answers, cluster,
-              {.timeout = left, .requester = requester}, &due, &checked);
+    const CallOptions options = {.timeout = left, .requester = requester};
+    if (!waits) CheckOnce(client, answers, cluster, options, &due, &checked);
     const absl::Time failed = SteadyNow();
     if (absl::c_any_of(due,
                        [&](uint64_t id) { return checked[id].interrupted; })) {
       waited = absl::ZeroDuration();
     }
-    if (due.empty() || waited >= kElectionTime || end - failed < 3 * per_server)
+    if (!waits && (due.empty() || waited >= kElectionTime ||
+                   end - failed < 3 * per_server))
       break;
     absl::SleepFor(kBetweenAttempts);
     answers = client->Ask(per_server);

@@ -31,6 +31,7 @@ void AddHeadlinesOfServers(const ClusterView& view,
                            std::vector<std::string>* parts) {
   size_t down = 0;
   size_t rejecting = 0;
+  size_t hidden = 0;
   size_t strangers = 0;
   size_t stopping = 0;
   size_t troubled = 0;
@@ -39,6 +40,7 @@ void AddHeadlinesOfServers(const ClusterView& view,
     if (!server.reachable) {
       ++(server.stranger         ? strangers
          : server.rejects_client ? rejecting
+         : server.heard          ? hidden
                                  : down);
     } else if (server.stopping) {
       ++stopping;
@@ -50,6 +52,7 @@ void AddHeadlinesOfServers(const ClusterView& view,
     if (n > 0) parts->push_back(Count(n, "server") + (n == 1 ? one : many));
   };
   add(down, " is down", " are down");
+  add(hidden, kOutOfReach, kOutOfReach);
   add(strangers, " belongs to another cluster", " belong to another cluster");
   add(rejecting, " rejects this client", " reject this client");
   add(troubled, " has a problem", " have problems");

@@ -24,7 +24,7 @@ VoterCount CountVoters(const GroupView& group) {
   for (const MemberView& member : group.members) {
     if (member.place == "joining") continue;
     ++voters.all;
-    if (member.reachable) ++voters.reachable;
+    if (member.running) ++voters.reachable;
   }
   return voters;
 }
@@ -50,7 +50,9 @@ std::string LeaderlessAdvice(const GroupView& group) {
 // Of a move that is past its fence.
 std::optional<Outage> OutageOfMove(const ClusterView& view,
                                    const MoveView& move) {
-  const std::string destination = WhyLeaderless(view, move.to);
+  const GroupView* to = view.FindGroup(move.to);
+  const std::string destination =
+      to && to->out_of_reach ? "" : WhyLeaderless(view, move.to);
   if (move.cut_over && destination.empty()) return std::nullopt;
   Outage outage;
   outage.slots = static_cast<uint32_t>(move.slots.size());
@@ -113,6 +115,7 @@ std::string NetworkAdvice(uint64_t group, uint64_t other) {
 std::string WhyLeaderless(const ClusterView& view, uint64_t group) {
   const GroupView* found = view.FindGroup(group);
   if (found == nullptr || !found->leader.empty()) return "";
+  if (found->out_of_reach) return absl::StrCat("group ", group, kOutOfReach);
   const VoterCount voters = CountVoters(*found);
   if (voters.has_majority()) {
     return absl::StrCat("group ", group, " has no leader");
@@ -144,6 +147,7 @@ std::vector<Outage> FindOutages(const ClusterAnswers& answers,
   }
   for (const GroupView& group : view.groups) {
     if (!group.leader.empty() || group.slots <= released[group.id]) continue;
+    if (group.out_of_reach) continue;
     outages.push_back({static_cast<uint32_t>(group.slots - released[group.id]),
                        group.id, 0, WhyLeaderless(view, group.id),
                        LeaderlessAdvice(group)});

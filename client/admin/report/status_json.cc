@@ -164,6 +164,7 @@ Json ServersJson(const ClusterView& view) {
                 {"id", server.id == 0 ? Json(nullptr) : Json(HexId(server.id))},
                 {"reachable", server.reachable}};
     if (!server.reason.empty()) row["reason"] = server.reason;
+    if (server.heard) row["heard_by_peers"] = true;
     row["state"] = StateOf(server);
     if (!server.zone.empty()) row["zone"] = server.zone;
     row["spare"] = server.spare;

@@ -31,6 +31,8 @@ class Index {
   explicit Index(const ClusterAnswers& answers) {
     for (const ServerAnswer& answer : answers.servers) {
       by_address_[answer.address] = &answer;
+      if (!answer.status.ok()) continue;
+      for (uint64_t peer : answer.response.heard_peers()) heard_.insert(peer);
     }
     if (!answers.map.has_value()) return;
     for (const v1::Node& node : answers.map->nodes()) {
@@ -38,6 +40,8 @@ class Index {
       order_.push_back(node.id());
       const auto found = by_address_.find(node.address());
       if (found != by_address_.end()) by_node_[node.id()] = found->second;
+      if (found != by_address_.end() && found->second->status.ok())
+        heard_.erase(node.id());
     }
   }
   const ServerAnswer* Answer(uint64_t node) const {
@@ -45,6 +49,7 @@ class Index {
     return found == by_node_.end() || IsReplaced(node) ? nullptr
                                                        : found->second;
   }
+  bool IsHidden(uint64_t node) const { return heard_.contains(node); }
   // Another node of the map answers at its address.
   bool IsReplaced(uint64_t node) const {
     const auto found = by_node_.find(node);
@@ -72,6 +77,7 @@ class Index {
 
  private:
   std::vector<uint64_t> order_;
+  std::set<uint64_t> heard_;  // by servers that respond, but not here
   std::map<std::string, const ServerAnswer*> by_address_;
   std::map<uint64_t, const v1::Node*> nodes_;
   std::map<uint64_t, const ServerAnswer*> by_node_;
@@ -131,6 +137,7 @@ MemberView BuildMember(const Index& index, const v1::Group& map_group,
   member.server = index.Address(node);
   const ServerAnswer* answer = index.Answer(node);
   member.reachable = answer != nullptr && answer->status.ok();
+  member.running = member.reachable || index.IsHidden(node);
   member.sound = member.reachable && !answer->response.stopping() &&
                  answer->response.problems().empty();
   if (!member.reachable) {
@@ -298,6 +305,8 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
   view.state = GroupStateName(group.state());
   int answering = 0;
   int voters = 0;
+  int running = 0;
+  bool follows = false;  // a leader that runs and does not respond here
   for (const uint64_t node : index.InOrder(group)) {
     view.members.push_back(BuildMember(index, group, node));
     const MemberView& member = view.members.back();
@@ -305,6 +314,9 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
     view.changing = view.changing || member.place != "voter";
     voters += member.place != "joining";
     answering += member.reachable && member.place != "joining";
+    running += member.running && member.place != "joining";
+    const auto* replica = FindReplica(index.Answer(node), view.id);
+    follows |= replica != nullptr && index.IsHidden(replica->leader());
     view.term = std::max(view.term, member.term);
     view.commit = std::max(view.commit, member.commit);
     view.applied = std::max(view.applied, member.applied);
@@ -325,6 +337,9 @@ GroupView BuildGroup(const Index& index, const v1::Group& group,
                     &view);
     AddWhoIsBehind(view, /*looked_again=*/earlier != nullptr, problems);
     view.can_lose = CanLose(view, /*looked_again=*/earlier != nullptr);
+  } else if (2 * running > voters && (follows || answering == 0)) {
+    view.out_of_reach = true;
+    problems->push_back(absl::StrCat("group ", view.id, kOutOfReach));
   } else {
     problems->push_back(absl::StrCat("group ", view.id, " has no leader (",
                                      answering, " of ", Count(voters, "member"),
@@ -370,7 +385,7 @@ ServerView BuildServer(const ServerAnswer& answer) {
 }
 
 void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
-                ClusterView* view) {
+                const Index& index, ClusterView* view) {
   std::map<std::string, uint32_t> metrics;
   std::map<std::string, uint32_t> consoles;
   for (const kv::ServerLine& line : file.servers) {
@@ -404,6 +419,7 @@ void AddServers(const ClusterAnswers& answers, const kv::ClusterFile& file,
     if (const auto found = mapped.find(answer.address); found != mapped.end()) {
       const v1::Node& node = *found->second;
       server.id = node.id();
+      server.heard = index.IsHidden(server.id);
       server.membership = NodeStateName(node.state());
       server.spare = node.state() == v1::ACTIVE && !busy.contains(server.id);
     }
@@ -443,6 +459,8 @@ void AddServerProblems(ClusterView* view) {
     }
     if (server.stranger) {
       what = " " + server.reason;
+    } else if (server.heard && !server.rejects_client) {
+      what = absl::StrCat(" runs, but", kOutOfReach, ": ", server.reason);
     } else if (!server.reachable) {
       what = absl::StrCat(server.rejects_client ? " rejects this client: "
                                                 : " is unreachable: ",
@@ -596,7 +614,8 @@ ClusterView BuildView(const ClusterAnswers& answers,
   const bool answered = std::any_of(
       answers.servers.begin(), answers.servers.end(),
       [](const ServerAnswer& a) { return a.status.ok() || a.stranger; });
-  AddServers(answers, file, &view);
+  const Index index(answers);
+  AddServers(answers, file, index, &view);
   if (answers.map.has_value()) {
     view.cluster_id = answers.map->cluster_id();
     view.epoch = answers.map->epoch();
@@ -606,7 +625,6 @@ ClusterView BuildView(const ClusterAnswers& answers,
     AddWarnings(answers, &view);
     AddEncryptionNotice(answers, &view);
     AddFileNotice(file, &view);
-    const Index index(answers);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {
       slots[range.group()] += range.last() - range.first() + 1;

@@ -15,6 +15,8 @@
 
 namespace kv739::admin {
 
+inline constexpr char kOutOfReach[] = " cannot be reached from this host";
+
 enum class Verdict { kOk, kDegraded, kUnreachable };
 
 struct SizeView {
@@ -27,7 +29,8 @@ struct ServerView {
   std::string address;
   uint64_t id = 0;  // 0: not known
   bool reachable = false;
-  std::string reason;           // why it is not reachable
+  bool heard = false;  // unreachable from here, but other servers hear it
+  std::string reason;  // why it is not reachable
   bool rejects_client = false;  // that is the reason
   bool stranger = false;  // the same: another cluster answers at its address
   bool spare = false;     // in the map and in no group
@@ -67,6 +70,7 @@ struct MemberView {
   // "leaving", still one.
   std::string place;
   bool reachable = false;
+  bool running = false;  // it is reachable, or other servers hear from it
   std::string reason;
   bool sound = false;  // its server has no problem and is not stopping
   // "leader", "follower", "candidate"; "missing" when the server answers and
@@ -94,7 +98,8 @@ struct MemberView {
 
 struct GroupView {
   uint64_t id = 0;
-  std::string leader;  // address; empty when no server says it leads
+  std::string leader;         // address; empty when no server says it leads
+  bool out_of_reach = false;  // from here, but it seems to have a leader
   uint64_t term = 0;
   uint64_t commit = 0;
   uint64_t applied = 0;

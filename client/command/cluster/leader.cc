@@ -2,6 +2,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "client/admin/report/outages.h"
 #include "client/command/base/option_values.h"
 #include "client/command/cluster/survey.h"
 #include "client/command/commands.h"
@@ -24,8 +25,7 @@ int LeaderMove(Context& context, uint64_t group, const std::string& to) {
     return context.Fail(kUsage, absl::StrCat("no such group: ", group));
   }
   if (found->leader.empty()) {
-    return context.Fail(kUnreachable,
-                        absl::StrCat("group ", group, " has no leader"));
+    return context.Fail(kUnreachable, WhyLeaderless(cluster.view, group));
   }
   const std::string target = to.empty() ? to : cluster.client->MappedName(to);
   if (target == found->leader) {

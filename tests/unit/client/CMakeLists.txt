@@ -8,6 +8,7 @@ target_link_libraries(kv739_fake_server PUBLIC kv739_proto kv739_common)
 kv739_tests(client_parts_tests PREFIX client_
   TESTS routing_test.cc session_test.cc timer_wheel_test.cc wake_up_test.cc engine_test.cc engine_map_test.cc
     engine_random_test.cc lock_test.cc now_test.cc range_and_token_test.cc server_health_test.cc
+    first_call_test.cc
   OPTIMIZED engine_random_test.cc
   COVERS client/
   LIBS kv739_client_full LABELS unit)

@@ -17,6 +17,7 @@ namespace {
 // The same epoch says nothing while the map is the file's.
 TEST(EngineMapTest, TheFirstAnswerFetchesTheMap) {
   Engine engine(MapOf(5), {.seed = 1});
+  engine.AdoptIfNew(kv::IdentityOf(MapOf(5)));
   kv::Request request;
   request.key = "k";
   for (int round = 0; round < 2; ++round) {
@@ -37,6 +38,7 @@ TEST(EngineMapTest, TheFirstAnswerFetchesTheMap) {
 
 // Returns the server that is asked for the map after a connection has failed.
 NodeIndex FailFirstConnection(Engine& engine) {
+  engine.AdoptIfNew(kv::IdentityOf(MapOf(5)));
   kv::Request request;
   request.key = "k";
   auto get = std::make_shared<Operation>(std::move(request));

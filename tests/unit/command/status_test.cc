@@ -80,6 +80,23 @@ TEST_F(StatusTest, AllUp) {
   EXPECT_EQ(status["servers"][4]["disk_free_bytes"], nullptr);
 }
 
+TEST_F(StatusTest, ServersThatOthersHearAreNotDown) {
+  Start({kDown, kDown, kDown, kUp, kUp});
+  for (const size_t server : {3, 4}) {
+    v1::GetStatusResponse* const said = cluster_->status(server);
+    said->mutable_replicas(0)->set_role(v1::FOLLOWER);
+    said->mutable_replicas(0)->set_leader(1);
+    for (const uint64_t peer : {1, 2, 3}) said->add_heard_peers(peer);
+  }
+  const json status = StatusJson(kDegraded);
+  EXPECT_EQ(status["headline"], "3 servers cannot be reached from this host");
+  EXPECT_EQ(status["unserved_slots"], 0);
+  EXPECT_EQ(status["servers"][0]["heard_by_peers"], true);
+  EXPECT_THAT(Kv739({"status"}).out, Not(HasSubstr("recover")));
+  EXPECT_THAT(Kv739({"check", "--timeout", "1000"}).out,
+              HasSubstr("cannot be reached from this host"));
+}
+
 TEST_F(StatusTest, SizesCountEachGroupOnceAndFitTheScreen) {
   constexpr size_t kServers = 50;
   Start(std::vector<Kind>(kServers, kUp));

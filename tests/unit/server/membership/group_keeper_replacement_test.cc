@@ -267,7 +267,7 @@ TEST_F(ReplacementTest, ASilentCandidateIsGivenUpForAnother) {
   ExpectProposal({Ids({1, 2, 3}), {}, Ids({5})});
 }
 
-TEST_F(ReplacementTest, OneThatWasGivenUpIsNotChosenAgainSoon) {
+TEST_F(ReplacementTest, OneThatWasGivenUpIsTheLastChoice) {
   spares = {{NodeId(5), true}};
   Silence(4, kCandidateTimeout);
   ExpectTarget(Ids({1, 2, 5}), true);
@@ -275,9 +275,9 @@ TEST_F(ReplacementTest, OneThatWasGivenUpIsNotChosenAgainSoon) {
   core.configuration.learners = Ids({5});
   Peers();
   Silence(5, kCandidateTimeout);
-  spares = {{NodeId(4), true}};  // connected, and yet it said nothing
-  ExpectNothing(KeeperState::kNoSpare);
-  now += 10 * kCandidateTimeout;
+  spares = {{NodeId(4), true}, {NodeId(6), true, /*places=*/1}};
+  ExpectTarget(Ids({1, 2, 6}), true);
+  spares.pop_back();
   ExpectTarget(Ids({1, 2, 4}), true);
 }
 

@@ -543,12 +543,16 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape C
               runbook: docs/operating/runbooks.md#kv739serverdown
+          - exp_labels: {severity: warning, job: kv739, instance: "C:50051", peer: "C:50051"}
+            exp_annotations:
+              summary: no server is connected to C:50051, which is down or cut off
+              runbook: docs/operating/runbooks.md#kv739serverdown
       - eval_time: 7m
         alertname: Kv739ServerDown
         exp_alerts:
-          - exp_labels: {severity: warning, job: kv739, instance: "C:50051"}
+          - exp_labels: {severity: warning, job: kv739, instance: "C:50051", peer: "C:50051"}
             exp_annotations:
-              summary: Prometheus cannot scrape C:50051
+              summary: no server is connected to C:50051, which is down or cut off
               runbook: docs/operating/runbooks.md#kv739serverdown
       - eval_time: 10m
         alertname: Kv739ServerDown
@@ -564,3 +568,25 @@ tests:
             exp_annotations:
               summary: 4096 of the 4096 slots have no running server; run kv739 status to see the groups
               runbook: docs/operating/runbooks.md#kv739slotsunserved
+
+  # B is scraped, but cut off from its peers. The death of C does not end its alert.
+  - interval: 1m
+    input_series:
+      - series: up{job="kv739", instance="B"}
+        values: 1x6
+      - series: up{job="kv739", instance="C"}
+        values: 1 1 1 0x3
+      - series: kv739_peer_connected{job="kv739", instance="A", peer="B:50051"}
+        values: 0x6
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: Kv739ServerDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, instance: C}
+            exp_annotations:
+              summary: Prometheus cannot scrape C
+              runbook: docs/operating/runbooks.md#kv739serverdown
+          - exp_labels: {severity: warning, job: kv739, instance: "B:50051", peer: "B:50051"}
+            exp_annotations:
+              summary: no server is connected to B:50051, which is down or cut off
+              runbook: docs/operating/runbooks.md#kv739serverdown

@@ -52,7 +52,7 @@ std::string FullScrape() {
   HostStats stats;
   ReplicaStats leader;
   leader.core.soft.role = raft::Role::kLeader;
-  leader.core.peers.emplace_back();
+  leader.core.peers.emplace_back().match = raft::Index(1);
   leader.size.emplace();
   leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
   leader.namespaces = {{.name = "orders"}};

@@ -130,6 +130,7 @@ HostStats FullStats() {
   add_peer(2, 150, 1);
   add_peer(3, 30, 2);
   add_peer(103, 0, 500);
+  add_peer(4, 0, 500);
   leader.log_entries = 50;
   leader.sessions = 4;
   leader.pending_proposals = 5;
@@ -246,6 +247,8 @@ TEST(Metrics, TellEverythingUnderItsName) {
   EXPECT_FALSE(samples.contains(R"(kv739_namespace_keys{name="removed"})"));
   expect(R"(raft_replication_lag{group="0",peer="localhost:50052"})", 0);
   expect(R"(raft_replication_lag{group="0",peer="localhost:50053"})", 120);
+  EXPECT_FALSE(samples.contains(
+      R"(raft_replication_lag{group="0",peer="localhost:50054"})"));
   expect(R"(kv739_group_voters{group="0"})", 5);
   expect(R"(kv739_group_failures_tolerated{group="0"})", 0);
   EXPECT_FALSE(samples.contains(R"(kv739_group_voters{group="12"})"));

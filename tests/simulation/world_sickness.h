@@ -1,0 +1,69 @@
+// One server, a leader or a follower, is sick until the calm, in a world that
+// has no other faults.
+//
+//   P46 from 15 s after the sickness has begun, every group commits writes at a
+//       leader that the healthy servers can connect to, and these are ready. No
+//       healthy server blames itself (P44). A leader with narrow links must
+//       have stepped down by then, but its followers notice that only when its
+//       backlog has arrived.
+#ifndef KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
+#define KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "raft/types.h"
+#include "tests/support/sim_random.h"
+
+namespace kv739::world {
+
+class SimServer;
+class World;
+
+class Sickness {
+ public:
+  Sickness(World* world, uint64_t seed) : world_(world), random_(seed) {}
+
+  void Start();
+  // Both ends of a broken link may hand over.
+  bool MayHandOver(int server) const {
+    return server == sick_ || server == peer_ || kind_ == Kind::kNarrowLinks;
+  }
+
+ private:
+  enum class Kind : uint8_t {
+    kAcceptsNone,
+    kOpensNone,
+    kNoNewConnections,
+    kSlowDisk,
+    kDelayedLinks,
+    kNarrowLink,
+    kNarrowLinks,
+    kCutFromOne,
+    kCount,
+  };
+
+  void Begin();
+  // In small steps, because a sudden delay looks like a death.
+  void Delay(uint64_t nanos, uint64_t last);
+  void AllowForBacklog();
+  void Check();
+  void TryWrite(raft::GroupId group);
+  void TryReadiness(SimServer* server);
+  // Fails unless `what` has been met lately.
+  void Require(const std::string& what);
+
+  World* const world_;
+  sim::SimRandom random_;
+  Kind kind_ = Kind::kCount;
+  int sick_ = -1;
+  int peer_ = -1;  // at the other end of its only bad link
+  uint64_t recovered_by_ = 0;
+  uint64_t longest_gap_ = 0;
+  std::map<std::string, uint64_t> met_at_;
+};
+
+}  // namespace kv739::world
+
+#endif  // KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
