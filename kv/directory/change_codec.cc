@@ -11,7 +11,7 @@ namespace {
 constexpr uint8_t kChangeFormat = 1;
 
 constexpr auto kTarget = [](auto& t) {
-  return Seq(t.group, NodeIds(t.expected), NodeIds(t.target));
+  return Seq(t.group, NodeList(t.expected), NodeList(t.target));
 };
 auto Targets(auto& targets) { return List(targets, kTarget, kSlotCount); }
 auto GroupIds(auto& groups) { return List(groups, kPlain, kSlotCount); }
@@ -33,13 +33,13 @@ constexpr auto kRemoveNode = [](auto& c) {
   return Seq(Fixed(c.node), Targets(c.targets));
 };
 constexpr auto kSettled = [](auto& c) {
-  return Seq(c.group, c.index, NodeIds(c.members));
+  return Seq(c.group, c.index, NodeList(c.members));
 };
 constexpr auto kRaise = [](auto& c) {
   return Seq(c.level, c.epoch, Fixed(c.generation));
 };
 constexpr auto kForm = [](auto& c) {
-  return Seq(c.id, Fixed(c.seed), NodeIds(c.target));
+  return Seq(c.id, Fixed(c.seed), NodeList(c.target));
 };
 constexpr auto kNothing = [](auto& /*change*/) { return Seq(); };
 
@@ -72,7 +72,7 @@ constexpr auto kChange = [](auto& change) {
     Case<AddSiblings>(19, kNothing),
     Case<RaiseLevel>(20, kRaise, [](auto& c) { return c.generation != 0 && !c.await_restore; }),
     Case<RemoveNodes>(21, [](auto& c) {
-      return Seq(NodeIds(c.leaving), NodeIds(c.staying), Targets(c.targets),
+      return Seq(NodeList(c.leaving), NodeList(c.staying), Targets(c.targets),
                  GroupIds(c.drained), GroupIds(c.kept), c.overlap); }),
     Case<ChangeRestore>(22, kPlain),
     Case<RaiseLevel>(23, [](auto& c) {

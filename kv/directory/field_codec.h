@@ -12,7 +12,7 @@ inline absl::Status Malformed(absl::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("malformed ", what));
 }
 
-auto NodeIds(auto& ids) { return List(ids, kFixed); }
+auto NodeList(auto& ids) { return List(ids, kFixed); }
 
 auto SlotList(auto& slots) {
   return List(

@@ -100,10 +100,11 @@ auto MapIdentity(uint8_t format, auto& map) {
 auto MapBody(uint8_t format, auto& map) {
   const auto group = [format](auto& g) {
     return Seq(
-        g.id, NodeIds(g.members), NodeIds(g.target), g.settled, g.automatic,
-        If(format >= kWithdrawnMapFormat, NodeIds(g.withdrawn), g.withdrawn_at),
+        g.id, NodeList(g.members), NodeList(g.target), g.settled, g.automatic,
+        If(format >= kWithdrawnMapFormat, NodeList(g.withdrawn),
+           g.withdrawn_at),
         If(format >= kMovesMapFormat, AtMost(g.state, GroupState::kDraining)),
-        If(format >= kPlannedMapFormat, NodeIds(g.planned)),
+        If(format >= kPlannedMapFormat, NodeList(g.planned)),
         If(format >= kUnusedMapFormat, g.unused));
   };
   const auto move = [](auto& m) {

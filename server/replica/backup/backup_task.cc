@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
+#include "kv/directory/field_codec.h"
 #include "kv/format/records.h"
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
@@ -190,7 +191,7 @@ class BackupTask final : public ReplicaTask {
     if (!HasDirectory(request)) return;
     kv::SetToken change;
     kv::Reader in(restored.encoded);
-    if (!kv::ReadToken(&in, &change.token) || !in.done()) {
+    if (!kv::Read(&in, kv::kTokenLayout(change.token)) || !in.done()) {
       return ReplyToBackup(context_, request, {"malformed token"});
     }
     for (const kv::AccessToken& token :
@@ -327,7 +328,7 @@ class BackupTask final : public ReplicaTask {
       }
     }
     for (const kv::AccessToken& token : map->tokens) {
-      kv::AppendToken(&facts.tokens.emplace_back(), token);
+      facts.tokens.push_back(kv::Encode(token, kv::kTokenLayout));
     }
     return facts;
   }
