@@ -104,7 +104,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"limited-link", 12, 6'000},
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
-    {"sick-server", 8, 0},
+    {"sick-server", 0, 0},  // in most worlds that would be calm
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -478,6 +478,9 @@ Profile DrawProfile(const Options& options) {
     p.every_ms[i] =
         static_cast<uint32_t>(uint64_t{kKinds[i].every_ms} * pace / 100);
   }
+  const auto sick = static_cast<size_t>(Fault::kSickServer);
+  if (calm && !options.without[sick] && sickness.Chance(3, 4))
+    p.faults.set(sick);
   ReconcileSickServer(options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);

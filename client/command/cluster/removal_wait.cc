@@ -16,7 +16,9 @@ constexpr size_t kListedChanges = 3;
 constexpr absl::Duration kBetweenNewReasons = absl::Seconds(2);
 constexpr absl::Duration kBetweenSameReasons = absl::Seconds(60);
 
-std::string NoLeaderText(uint64_t group) {
+std::string NoLeaderText(const ClusterView& view, uint64_t group) {
+  if (view.FindGroup(group) != nullptr && view.FindGroup(group)->out_of_reach)
+    return absl::StrCat("group ", group, admin::kOutOfReach);
   return absl::StrCat("group ", group,
                       " has no leader; a majority of its servers must be "
                       "running (see `kv739 status`)");
@@ -28,14 +30,15 @@ std::string RemovalWaitsFor(const ClusterView& view,
                             const std::vector<uint64_t>& groups) {
   if (view.epoch == 0) return "no server responds";
   const GroupView* metadata = view.FindGroup(0);
-  if (metadata == nullptr || metadata->leader.empty()) return NoLeaderText(0);
+  if (metadata == nullptr || metadata->leader.empty())
+    return NoLeaderText(view, 0);
   const GroupView* draining = nullptr;  // the one with the most slots
   for (const uint64_t id : groups) {
     const GroupView* group = view.FindGroup(id);
     if (group == nullptr) continue;
     const bool closes = group->state == "draining";
     if (group->leader.empty() && (!closes || group->slots > 0)) {
-      return NoLeaderText(id);
+      return NoLeaderText(view, id);
     }
     if (closes && (draining == nullptr || group->slots > draining->slots)) {
       draining = group;
