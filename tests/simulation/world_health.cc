@@ -62,6 +62,8 @@ void Health::Make(Fault fault) {
   }
   if (fault == Fault::kLimitedLink) {
     if (other == server) return;
+    // Probes may time out, and then both ends are cut off.
+    obstacles_.insert({server->index(), other->index()});
     world_->net().Limit(server->index(), other->index(),
                         random_.Between(500, 20'000),
                         random_.Between(2, 10) * kSecond);
