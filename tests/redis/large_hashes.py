@@ -42,9 +42,9 @@ class LargeHashes(unittest.TestCase):
     def store(self, key: str) -> None:
         self.redis.call("HSET", key, *(word for field in FIELDS.items() for word in field))
 
-    def check(self, answer: Any, is_read: bool = True) -> None:
+    def check(self, answer: Any) -> None:
         self.assertEqual(decode(answer.value), FIELDS)
-        self.assertTrue(answer.is_hash or not is_read)
+        self.assertTrue(answer.is_hash)
 
     def test_reads_return_the_encoded_hash(self) -> None:
         keys = [f"read/{n}" for n in range(8)]  # in both groups
@@ -82,7 +82,7 @@ class LargeHashes(unittest.TestCase):
                                                       [delete], [get]).results[0]):
             self.redis.call("DEL", "write")
             self.store("write")
-            self.check(write(), is_read=False)
+            self.check(write())
 
     def test_a_transaction_across_groups_takes_and_compares_hashes(self) -> None:
         operation, keys = self.kv739.Operation, [f"take/{n}" for n in range(8)]  # in both groups

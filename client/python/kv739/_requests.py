@@ -381,6 +381,7 @@ def answer_reader(prefix: str, *argument_types: Any) -> Callable[..., Answer]:
 
 
 _read_answer = answer_reader("result_", c_void_p)
+_is_hash = declare(quick, "result_is_hash", c_int, c_void_p)
 
 
 def _value(operation: Operation, code: int, result: Any) -> Optional[bytes]:
@@ -398,7 +399,10 @@ def _answer(operation: Operation, code: int, result: Any) -> Answer:
     value = lib.value_of(result) if has_value else None
     if kind in _READS:
         return _read_answer(code == 0, value, result)
-    return Answer(code == 0 or kind in _WRITE_ALWAYS, value, quick.kv739_result_version(result))
+    answer = Answer(code == 0 or kind in _WRITE_ALWAYS, value, quick.kv739_result_version(result))
+    if has_value and _is_hash(result):
+        answer.is_hash = True
+    return answer
 
 
 def answer_of_step(operation: Operation, result: Any) -> Answer:

@@ -33,14 +33,14 @@ class _AnswerFields(NamedTuple):
 class Answer(_AnswerFields):
     """The result of an operation: (done, value, version). Its truth value is `done`.
 
-    The result of a get also has `ttl`, `expiry` and `is_hash`, which are not part of the tuple.
+    `is_hash`, and the `ttl` and `expiry` of a get, are not part of the tuple.
     """
 
     # The seconds until the key expires; None if it does not.
     ttl: Optional[float] = None
     # A number for Compare.expiry(), not a date; 0 if the key does not expire.
     expiry: int = 0
-    # The value that was read is an encoded hash, as the Redis commands store it.
+    # The value is an encoded hash, as the Redis commands store it; empty if it is too large.
     is_hash: bool = False
 
     def __bool__(self) -> bool:
