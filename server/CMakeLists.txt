@@ -35,12 +35,12 @@ kv739_seldom(kv739_admin_services ONCE)
 kv739_no_exceptions(kv739_admin_services)
 target_link_libraries(kv739_admin_services PUBLIC kv739_kv kv739_proto kv739_version)
 
-file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc peer/*.cc
+file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc net/*.cc peer/*.cc
   membership/*.cc replica/*.cc replica/*/*.cc admission/*.cc host/*.cc metrics/*.cc request/*.cc rpc/*.cc
   frontend/*.cc frontend/native/*.cc frontend/grpc/*.cc)
 list(REMOVE_ITEM sources ${admin_sources})
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config> $<TARGET_OBJECTS:kv739_admin_services>)
-kv739_unity(kv739_server MERGE base log os auth metrics peer
+kv739_unity(kv739_server MERGE base log os auth net metrics peer
   UNITS "admission,host" "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,namespace" "request,frontend,native,grpc")
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_text kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version

@@ -44,7 +44,7 @@ void SetArguments(const RpcServerOptions& options,
                   grpc::ServerBuilder* builder) {
   // No pings: a client without a call answers them when it gets to it, which in
   // some languages is its next call. TCP finds those who are gone
-  // (server/peer/tcp_options.h).
+  // (server/net/tcp_options.h).
   builder->AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, INT_MAX);
   // Clients may send them at any time.
   builder->AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);

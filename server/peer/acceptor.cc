@@ -11,7 +11,7 @@
 
 #include "absl/strings/string_view.h"
 #include "server/log/logging.h"
-#include "server/peer/tcp_options.h"
+#include "server/net/tcp_options.h"
 
 namespace kv739::server {
 namespace {

@@ -34,10 +34,10 @@
 #include "absl/time/time.h"
 #include "kv/net/stream.h"
 #include "server/auth/access.h"
+#include "server/net/poller.h"
 #include "server/os/listen_address.h"
 #include "server/os/open_files.h"
 #include "server/peer/peer_frame.h"
-#include "server/peer/poller.h"
 
 namespace kv739::server {
 

@@ -10,7 +10,7 @@
 #include "kv/net/socket.h"
 #include "kv/net/tls.h"
 #include "raft/types.h"
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 #include "server/peer/transport.h"
 
 namespace kv739::server {

@@ -25,7 +25,7 @@
 //
 // Each side says something at least every kSayWithin. Who is silent for
 // kMaxSilence is gone, and so is a host that does not acknowledge
-// (server/peer/tcp_options.h) and who does not greet for kMaxGreeting.
+// (server/net/tcp_options.h) and who does not greet for kMaxGreeting.
 //
 // Threads: Send(), SendToNode(), Announce() and confirmed() any; everything
 // else in the poller's thread. A connection that ends drops what is queued:
@@ -50,11 +50,11 @@
 #include "kv/net/outgoing_frame.h"
 #include "kv/net/stream.h"
 #include "raft/v1/raft.pb.h"
+#include "server/net/poller.h"
+#include "server/net/tcp_options.h"
 #include "server/os/listen_address.h"
 #include "server/peer/peer_frame.h"
 #include "server/peer/peer_link.h"
-#include "server/peer/poller.h"
-#include "server/peer/tcp_options.h"
 #include "server/peer/transport.h"
 
 namespace kv739::server {

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "server/base/wake_timer.h"
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 
 namespace kv739::server {
 

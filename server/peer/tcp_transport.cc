@@ -12,10 +12,10 @@
 #include "kv/base/types.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
+#include "server/net/tcp_options.h"
 #include "server/os/local_address.h"
 #include "server/peer/connect_timeouts.h"
 #include "server/peer/member_check.h"
-#include "server/peer/tcp_options.h"
 
 namespace kv739::server {
 namespace {

@@ -39,9 +39,9 @@
 #include "absl/time/time.h"
 #include "kv/net/address_resolver.h"
 #include "server/auth/access.h"
+#include "server/net/poller.h"
 #include "server/peer/hello_probe.h"
 #include "server/peer/peer_connection.h"
-#include "server/peer/poller.h"
 #include "server/peer/strangers.h"
 #include "server/peer/transport.h"
 

@@ -12,7 +12,7 @@
 
 #include "client/link/link.h"
 #include "server/membership/map_holder.h"
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 #include "server/request/call_forwarder.h"
 
 namespace kv739::server {

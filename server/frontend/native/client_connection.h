@@ -25,7 +25,7 @@
 #include "kv/net/stream.h"
 #include "kv739/v1/kv.pb.h"
 #include "server/base/operation.h"
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 #include "server/request/dispatcher.h"
 #include "server/request/result_queue.h"
 #include "server/rpc/rpc_loop.h"

@@ -23,7 +23,7 @@
 #include "server/auth/host_trust.h"
 #include "server/frontend/redis/byte_queue.h"
 #include "server/frontend/redis/session.h"
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 #include "server/redis/protocol/parser.h"
 
 namespace kv739::redis {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 #include "server/redis/workspace/backend.h"
 
 namespace kv739::redis {

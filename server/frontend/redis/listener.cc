@@ -19,8 +19,8 @@
 #include "server/base/notification.h"
 #include "server/frontend/redis/dispatcher_backend.h"
 #include "server/log/logging.h"
+#include "server/net/tcp_options.h"
 #include "server/os/open_files.h"
-#include "server/peer/tcp_options.h"
 #include "server/redis/service.h"
 
 namespace kv739::redis {

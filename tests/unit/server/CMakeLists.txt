@@ -44,16 +44,16 @@ kv739_tests(server_peer_tests
   TESTS peer/peer_frame_test.cc peer/tcp_transport_test.cc peer/peer_connection_test.cc
     peer/poller_timer_test.cc host/client_sockets_test.cc
   SUPPORT http/http_server_test.cc
-  COVERS server/peer/ server/http/ server/frontend/native/
+  COVERS server/net/ server/peer/ server/http/ server/frontend/native/
   LIBS kv739_server kv739_http kv739_test_certificates ZLIB::ZLIB LABELS unit rpc threads)
 kv739_add_test(http_server_test server_peer_tests ARGS http_server_test.cc
   LABELS unit TIMEOUT 60)
 kv739_tests(server_rpc_tests
   TESTS rpc/rpc_service_test.cc rpc/rpc_stream_test.cc rpc/client_port_test.cc rpc/rpc_peers_test.cc rpc/rpc_join_test.cc
     rpc/snapshot_stream_test.cc rpc/admin_test.cc rpc/group_changes_test.cc peer/rpc_message_codec_test.cc
-    peer/rpc_transport_test.cc peer/acceptor_test.cc peer/tcp_options_test.cc forward/forwarder_test.cc
+    peer/rpc_transport_test.cc peer/acceptor_test.cc net/tcp_options_test.cc forward/forwarder_test.cc
     rpc/watch_stream_test.cc
-  COVERS server/rpc/ server/peer/ server/request/ server/frontend/ server/frontend/native/
+  COVERS server/rpc/ server/net/ server/peer/ server/request/ server/frontend/ server/frontend/native/
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
   TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc

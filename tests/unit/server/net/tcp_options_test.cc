@@ -1,5 +1,5 @@
 // Who is gone, and who merely does not read.
-#include "server/peer/tcp_options.h"
+#include "server/net/tcp_options.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

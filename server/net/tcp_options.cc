@@ -1,4 +1,4 @@
-#include "server/peer/tcp_options.h"
+#include "server/net/tcp_options.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -1,4 +1,4 @@
-#include "server/peer/poller.h"
+#include "server/net/poller.h"
 
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
