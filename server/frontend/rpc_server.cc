@@ -191,10 +191,9 @@ void RpcServer::Accept(std::vector<Socket> sockets) {
   options.is_of_cluster = [this](int fd) {
     return ComesFromThisHost(fd) || transport_->ComesFromPeer(fd);
   };
-  acceptor_ = std::make_unique<Acceptor>(poller_.get(), std::move(sockets),
-                                         std::move(options));
+  acceptor_ = std::make_unique<Acceptor>(poller_.get(), std::move(options));
   poller_->SetTurnEnd([this] { transport_->EndTurn(); });
-  acceptor_->Start();
+  acceptor_->Start(std::move(sockets));
   WatchClock();
   poller_->Start();
 }

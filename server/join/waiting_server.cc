@@ -142,9 +142,8 @@ class WaitingServer : public Presence {
     options.on_other = [this](Socket socket, int listener, bool tls) {
       clients_->Take(std::move(socket), listener, tls);
     };
-    acceptor_ = std::make_unique<Acceptor>(
-        &poller_, std::move(listening->sockets), std::move(options));
-    acceptor_->Start();
+    acceptor_ = std::make_unique<Acceptor>(&poller_, std::move(options));
+    acceptor_->Start(std::move(listening->sockets));
     poller_.Start();
     LogInfo(EventType::kServer, "waiting for ",
             extra == nullptr ? "the other servers" : "a start request",

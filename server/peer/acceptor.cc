@@ -1,6 +1,5 @@
 #include "server/peer/acceptor.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
@@ -10,15 +9,10 @@
 #include <utility>
 
 #include "absl/strings/string_view.h"
-#include "server/log/logging.h"
 #include "server/net/tcp_options.h"
 
 namespace kv739::server {
 namespace {
-
-constexpr int kAcceptsPerTurn = 64;
-// When the process has no descriptors left.
-constexpr absl::Duration kPause = absl::Milliseconds(100);
 
 // A TLS record with the fatal alert handshake_failure (RFC 8446, section 6).
 constexpr absl::string_view kHandshakeFailure("\x15\x03\x03\x00\x02\x02\x28",
@@ -35,25 +29,10 @@ bool CallerHasClosed(int fd) {
 
 }  // namespace
 
-class Acceptor::Listener : public Poller::Watcher {
- public:
-  Listener(Acceptor* acceptor, int fd) : acceptor_(acceptor), fd_(fd) {}
-  void OnReady(uint32_t) override { acceptor_->Accept(fd_); }
-
- private:
-  Acceptor* const acceptor_;
-  const int fd_;
-};
-
 class Acceptor::Waiting : public Poller::Watcher {
  public:
   Waiting(Acceptor* acceptor, Socket socket, int listener)
-      : acceptor_(acceptor),
-        stream_(std::move(socket)),
-        listener_(listener),
-        deadline_(Poller::NowNanos() +
-                  static_cast<uint64_t>(
-                      absl::ToInt64Nanoseconds(acceptor->options_.patience))) {}
+      : acceptor_(acceptor), stream_(std::move(socket)), listener_(listener) {}
 
   void Watch(std::shared_ptr<Waiting> self, uint64_t number) {
     number_ = number;
@@ -61,9 +40,13 @@ class Acceptor::Waiting : public Poller::Watcher {
     watch_ = acceptor_->poller_->Watch(
         stream_.fd(), EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET,
         std::move(self));
+    timer_ = acceptor_->poller_->After(acceptor_->options_.patience,
+                                       [this] { acceptor_->Remove(number_); });
   }
-  void Unwatch() { acceptor_->poller_->Unwatch(watch_, stream_.fd()); }
-  uint64_t deadline() const { return deadline_; }
+  void Unwatch() {
+    acceptor_->poller_->Unwatch(watch_, stream_.fd());
+    acceptor_->poller_->Cancel(&timer_);
+  }
   int fd() const { return stream_.fd(); }
   Stream TakeStream() { return std::move(stream_); }
 
@@ -112,14 +95,9 @@ class Acceptor::Waiting : public Poller::Watcher {
     const bool ended = (events & (EPOLLERR | EPOLLHUP | EPOLLRDHUP)) != 0;
     if (IsUndecided(opening) && !ended) return;
     // Out of the set of sockets before anybody else gets it.
-    Unwatch();
-    Acceptor* const acceptor = acceptor_;
-    Stream stream = std::move(stream_);
-    const int listener = listener_;
-    acceptor->Remove(number_);
-    if (!IsUndecided(opening)) {
-      acceptor->HandOn(std::move(stream), listener, opening);
-    }
+    acceptor_->Remove(number_);
+    if (!IsUndecided(opening))
+      acceptor_->HandOn(TakeStream(), listener_, opening);
   }
 
  private:
@@ -128,82 +106,40 @@ class Acceptor::Waiting : public Poller::Watcher {
   bool in_handshake_ = false;
   const int listener_;
   uint64_t number_ = 0;
-  const uint64_t deadline_;
   Poller::WatchId watch_ = 0;
+  Poller::TimerId timer_;
 };
 
-Acceptor::Acceptor(Poller* poller, std::vector<Socket> listeners,
-                   Options options)
+Acceptor::Acceptor(Poller* poller, Options options)
     : poller_(poller),
       options_(std::move(options)),
-      listeners_(std::move(listeners)) {}
-
-Acceptor::~Acceptor() = default;
-
-void Acceptor::Start() { Listen(); }
-
-void Acceptor::Listen() {
-  KeepSpare();
-  for (const Socket& listener : listeners_) {
-    listening_.push_back(
-        poller_->Watch(listener.fd(), EPOLLIN,
-                       std::make_shared<Listener>(this, listener.fd())));
-  }
-}
-
-void Acceptor::Pause() {
-  for (size_t i = 0; i < listening_.size(); ++i) {
-    poller_->Unwatch(listening_[i], listeners_[i].fd());
-  }
-  listening_.clear();
+      listener_(poller, {.serve =
+                             [this](Socket socket, size_t index) {
+                               Accept(std::move(socket), listener_.fd(index));
+                             },
+                         .refuse = [this](const Socket&) { CountRefused(); }}) {
 }
 
 void Acceptor::Stop() {
-  Pause();
-  poller_->Cancel(&pause_timer_);
-  poller_->Cancel(&oldest_timer_);
-  for (auto& [number, undecided] : undecided_) undecided->Unwatch();
-  undecided_.clear();
-  listeners_.clear();
+  listener_.Stop();
+  while (!undecided_.empty()) Remove(undecided_.begin()->first);
 }
 
-void Acceptor::Accept(int listener) {
-  for (int i = 0; i < kAcceptsPerTurn; ++i) {
-    Socket socket(
-        accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
-    if (!socket) {
-      const int error = errno;
-      if (error == EAGAIN) return;
-      const bool full = error == EMFILE || error == ENFILE;
-      if (full && RefuseNext(listener)) continue;
-      if (full || error == ENOBUFS || error == ENOMEM) {
-        Pause();
-        pause_timer_ = poller_->After(kPause, [this] { Listen(); });
-        return;
-      }
-      continue;  // of one connection, which is gone
-    }
-    SetTcpOptions(socket.fd());
-    auto waiting = std::make_shared<Waiting>(this, std::move(socket), listener);
-    // Mostly its first bytes are here already.
-    const auto opening = waiting->Look();
-    if (!IsUndecided(opening)) {
-      HandOn(waiting->TakeStream(), listener, opening);
-      continue;
-    }
-    const size_t room =
-        HasRoomForAnybody(waiting->fd())
-            ? options_.max_undecided
-            : std::min(options_.max_undecided, kMaxUndecidedWhenFull);
-    while (undecided_.size() >= room) {
-      undecided_.begin()->second->Unwatch();
-      undecided_.erase(undecided_.begin());
-    }
-    const uint64_t number = ++last_number_;
-    undecided_.emplace(number, waiting);
-    waiting->Watch(waiting, number);
-    if (oldest_timer_ == Poller::TimerId()) WaitForOldest();
+void Acceptor::Accept(Socket socket, int listener) {
+  SetTcpOptions(socket.fd());
+  auto waiting = std::make_shared<Waiting>(this, std::move(socket), listener);
+  // Mostly its first bytes are here already.
+  const auto opening = waiting->Look();
+  if (!IsUndecided(opening)) {
+    return HandOn(waiting->TakeStream(), listener, opening);
   }
+  const size_t room =
+      HasRoomForAnybody(waiting->fd())
+          ? options_.max_undecided
+          : std::min(options_.max_undecided, kMaxUndecidedWhenFull);
+  while (undecided_.size() >= room) Remove(undecided_.begin()->first);
+  undecided_.emplace(++last_number_, waiting);
+  waiting->Watch(waiting, last_number_);
 }
 
 void Acceptor::HandOn(Stream stream, int listener,
@@ -284,54 +220,16 @@ bool Acceptor::HasRoomFor(int fd) const {
 
 void Acceptor::CountRefused() {
   const uint64_t refused = ++refused_clients_;
-  const uint64_t now = Poller::NowNanos();
-  if (refusal_logged_at_ != 0 &&
-      now - refusal_logged_at_ < static_cast<uint64_t>(absl::ToInt64Nanoseconds(
-                                     kRefusalLogInterval))) {
-    return;
-  }
-  refusal_logged_at_ = now;
   const OpenFiles files = options_.open_files();
-  LogWarn(EventType::kServer, "too many clients: connection refused (", refused,
-          " so far); raise the open file limit (ulimit -n), which is ",
-          files.limit, " with ", files.limit - files.for_clients,
-          " reserved for data files and other servers");
+  refusal_log_.Log(LogLevel::kWarn, EventType::kServer,
+                   "too many clients: connection refused (", refused,
+                   " so far); raise the open file limit (ulimit -n), which is ",
+                   files.limit, " with ", files.limit - files.for_clients,
+                   " reserved for data files and other servers");
 }
 
-bool Acceptor::RefuseNext(int listener) {
-  if (!spare_) return false;
-  spare_.Close();
-  Socket refused(accept4(listener, nullptr, nullptr, SOCK_CLOEXEC));
-  const bool came = static_cast<bool>(refused);
-  if (came) CountRefused();
-  refused.Close();
-  KeepSpare();
-  return came;
-}
-
-void Acceptor::KeepSpare() {
-  if (!spare_) spare_ = Socket(open("/dev/null", O_RDONLY | O_CLOEXEC));
-}
-
-void Acceptor::Remove(uint64_t number) { undecided_.erase(number); }
-
-void Acceptor::WaitForOldest() {
-  oldest_timer_ = {};
-  if (undecided_.empty()) return;
-  const uint64_t now = Poller::NowNanos();
-  const uint64_t due = undecided_.begin()->second->deadline();
-  oldest_timer_ = poller_->After(
-      absl::Nanoseconds(due > now ? static_cast<int64_t>(due - now) : 0),
-      [this] { EndOverdue(); });
-}
-
-void Acceptor::EndOverdue() {
-  const uint64_t now = Poller::NowNanos();
-  while (!undecided_.empty() && undecided_.begin()->second->deadline() <= now) {
-    undecided_.begin()->second->Unwatch();
-    undecided_.erase(undecided_.begin());
-  }
-  WaitForOldest();
+void Acceptor::Remove(uint64_t number) {
+  undecided_.extract(number).mapped()->Unwatch();
 }
 
 }  // namespace kv739::server

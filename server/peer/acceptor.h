@@ -27,6 +27,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -34,6 +35,8 @@
 #include "absl/time/time.h"
 #include "kv/net/stream.h"
 #include "server/auth/access.h"
+#include "server/log/logging.h"
+#include "server/net/listener.h"
 #include "server/net/poller.h"
 #include "server/os/listen_address.h"
 #include "server/os/open_files.h"
@@ -47,7 +50,6 @@ class Acceptor {
   static constexpr size_t kMaxUndecided = 512;
   // Of them, while clients have all that is theirs.
   static constexpr size_t kMaxUndecidedWhenFull = 16;
-  static constexpr absl::Duration kRefusalLogInterval = absl::Seconds(10);
 
   struct Options {
     // Its first kOpeningBytes, which are a sound hello, have been taken.
@@ -71,10 +73,11 @@ class Acceptor {
     std::function<OpenFiles()> open_files = CurrentOpenFiles;
   };
 
-  Acceptor(Poller* poller, std::vector<Socket> listeners, Options options);
-  ~Acceptor();
+  Acceptor(Poller* poller, Options options);
 
-  void Start();
+  void Start(std::vector<Socket> sockets) {
+    listener_.Start(std::move(sockets));
+  }
   // Listens no more; ends what is undecided.
   void Stop();
   size_t undecided() const { return undecided_.size(); }
@@ -82,11 +85,9 @@ class Acceptor {
   uint64_t refused_clients() const { return refused_clients_.load(); }
 
  private:
-  class Listener;
   class Waiting;
 
-  // Takes what has come, up to a number.
-  void Accept(int listener);
+  void Accept(Socket socket, int listener);
   // To whom it belongs, or ends it.
   void HandOn(Stream stream, int listener,
               const absl::StatusOr<Opening>& opening);
@@ -97,26 +98,15 @@ class Acceptor {
   bool HasRoomForAnybody(int fd) const;
   bool HasRoomFor(int fd) const;
   void CountRefused();
-  // When there are no descriptors at all; false when there is nobody to refuse.
-  bool RefuseNext(int listener);
-  void KeepSpare();
-  void EndOverdue();
-  void WaitForOldest();
-  void Pause();
-  void Listen();
 
   Poller* const poller_;
   const Options options_;
-  std::vector<Socket> listeners_;
-  std::vector<Poller::WatchId> listening_;  // of each, or none while paused
+  Listener listener_;
   // In the order in which they came, so the first is the next to go.
   std::map<uint64_t, std::shared_ptr<Waiting>> undecided_;
   uint64_t last_number_ = 0;
-  Poller::TimerId oldest_timer_;
-  Poller::TimerId pause_timer_;
-  Socket spare_;  // to be closed for a connection that is sent away
   std::atomic<uint64_t> refused_clients_{0};
-  uint64_t refusal_logged_at_ = 0;
+  LogLimit refusal_log_{10};
 };
 
 }  // namespace kv739::server

@@ -2,12 +2,10 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <sys/epoll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <functional>
 #include <map>
 #include <tuple>
@@ -19,6 +17,7 @@
 #include "server/base/notification.h"
 #include "server/frontend/redis/dispatcher_backend.h"
 #include "server/log/logging.h"
+#include "server/net/listener.h"
 #include "server/net/tcp_options.h"
 #include "server/os/open_files.h"
 #include "server/redis/service.h"
@@ -26,9 +25,6 @@
 namespace kv739::redis {
 namespace {
 
-constexpr int kAcceptsPerTurn = 64;
-// When the process has no descriptors left.
-constexpr absl::Duration kAcceptPause = absl::Milliseconds(100);
 constexpr absl::string_view kTooManyClients =
     "-ERR max number of clients reached\r\n";
 
@@ -55,16 +51,6 @@ EngineOptions CompleteEngineOptions(EngineOptions options,
   return options;
 }
 
-class AcceptWatcher final : public server::Poller::Watcher {
- public:
-  explicit AcceptWatcher(std::function<void()> accept)
-      : accept_(std::move(accept)) {}
-  void OnReady(uint32_t /*events*/) override { accept_(); }
-
- private:
-  const std::function<void()> accept_;
-};
-
 class PollingListener final : public Listener, public Connection::Owner {
  public:
   PollingListener(const server::Dispatcher* dispatcher,
@@ -77,9 +63,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   void OnClosed(uint64_t id) override;
 
  private:
-  void Listen();
-  void StopListening();
-  void Accept(int listening, bool as_sentinel);
+  void Accept(Socket socket, size_t index);
   bool MakeRoomFor(int fd);
   void Refuse(const Socket& socket);
   void EndTurn();
@@ -92,7 +76,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   const std::shared_ptr<server::RedisCounts> counts_;
   const std::shared_ptr<server::BatchInbox> inbox_;
   const absl::Duration stop_time_;
-  const size_t sentinel_sockets_;
+  const size_t first_sentinel_;  // of the listening sockets
   const std::shared_ptr<server::Poller> poller_ =
       std::make_shared<server::Poller>();
   DispatcherBackend backend_;
@@ -102,8 +86,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   std::array<char, 64 << 10> buffer_{};
   Connection::Shared shared_;
 
-  std::vector<Socket> sockets_;
-  std::vector<server::Poller::WatchId> watches_;  // of each, or none
+  server::Listener listener_;
   std::map<uint64_t, std::shared_ptr<Connection>> connections_;  // oldest first
   uint64_t last_id_ = 0;
   std::vector<std::shared_ptr<Connection>> scheduled_;
@@ -118,7 +101,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
     : counts_(options.counts),
       inbox_(options.batches),
       stop_time_(options.stop_time),
-      sentinel_sockets_(options.sentinel_sockets),
+      first_sentinel_(sockets.size() - options.sentinel_sockets),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
       readers_(MakeScriptPool(options.scripts)),
@@ -127,7 +110,9 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
                 readers_.get()),
       shared_{options.connection, this, poller_.get(), &services_,
               absl::MakeSpan(buffer_)},
-      sockets_(std::move(sockets)) {
+      listener_(poller_.get(),
+                {.serve = std::bind_front(&PollingListener::Accept, this),
+                 .refuse = std::bind_front(&PollingListener::Refuse, this)}) {
   services_.random = absl::Uniform<uint64_t>(absl::BitGen());
   services_.allow_flush = options.allow_flush;
   services_.port = options.port;
@@ -145,7 +130,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
             " has ended at a limit: ", error);
     ++counts->limit_errors[static_cast<size_t>(limit)];
   };
-  Listen();
+  listener_.Start(std::move(sockets));
   poller_->SetTurnEnd([this] { EndTurn(); });
   poller_->Start();
   inbox_->SetReceiver(&services_.remote_batches());
@@ -164,55 +149,19 @@ PollingListener::~PollingListener() {
 
 void PollingListener::BeginStop() {
   stopping_ = true;
-  StopListening();
-  sockets_.clear();
+  listener_.Stop();
   for (const auto& connection : AllConnections()) connection->EndInput();
 }
 
-void PollingListener::Listen() {
-  watches_.reserve(sockets_.size());
-  for (const Socket& socket : sockets_) {
-    const int fd = socket.fd();
-    const bool as_sentinel =
-        watches_.size() + sentinel_sockets_ >= sockets_.size();
-    watches_.push_back(poller_->Watch(
-        fd, EPOLLIN, std::make_shared<AcceptWatcher>([this, fd, as_sentinel] {
-          Accept(fd, as_sentinel);
-        })));
-  }
-}
-
-void PollingListener::StopListening() {
-  for (size_t i = 0; i < watches_.size(); ++i) {
-    poller_->Unwatch(watches_[i], sockets_[i].fd());
-  }
-  watches_.clear();
-}
-
-void PollingListener::Accept(int listening, bool as_sentinel) {
-  for (int i = 0; i < kAcceptsPerTurn; ++i) {
-    Socket socket(
-        accept4(listening, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
-    if (!socket) {
-      if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS ||
-          errno == ENOMEM) {
-        StopListening();
-        poller_->After(kAcceptPause, [this] { Listen(); });
-      }
-      return;
-    }
-    if (!MakeRoomFor(socket.fd())) {
-      Refuse(socket);
-      continue;
-    }
-    SetClientOptions(socket.fd());
-    const auto connection = std::make_shared<Connection>(
-        &shared_, ++last_id_, std::move(socket), as_sentinel);
-    connections_.emplace(last_id_, connection);
-    counts_->connections = connections_.size();
-    connection->Start();
-    ScheduleTimeCheck();
-  }
+void PollingListener::Accept(Socket socket, size_t index) {
+  if (!MakeRoomFor(socket.fd())) return Refuse(socket);
+  SetClientOptions(socket.fd());
+  const auto connection = std::make_shared<Connection>(
+      &shared_, ++last_id_, std::move(socket), index >= first_sentinel_);
+  connections_.emplace(last_id_, connection);
+  counts_->connections = connections_.size();
+  connection->Start();
+  ScheduleTimeCheck();
 }
 
 bool PollingListener::MakeRoomFor(int fd) {

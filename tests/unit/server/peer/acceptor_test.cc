@@ -51,9 +51,8 @@ class AcceptorTest : public ::testing::Test {
       Add(absl::StrCat("other ",
                        absl::string_view(bytes, static_cast<size_t>(n))));
     };
-    acceptor_ = std::make_unique<Acceptor>(
-        &poller_, std::move(listening->sockets), std::move(options));
-    acceptor_->Start();
+    acceptor_ = std::make_unique<Acceptor>(&poller_, std::move(options));
+    acceptor_->Start(std::move(listening->sockets));
   }
   void Add(std::string what) {
     const std::lock_guard lock(mutex_);

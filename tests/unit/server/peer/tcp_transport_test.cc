@@ -45,10 +45,9 @@ class Node : public PeerHandler {
     };
     doors.on_bad_peer = [](int, const absl::Status&) {};
     doors.on_other = [](Socket, int, bool) {};
-    acceptor_ = std::make_unique<Acceptor>(
-        &poller_, std::move(listening->sockets), std::move(doors));
+    acceptor_ = std::make_unique<Acceptor>(&poller_, std::move(doors));
     poller_.SetTurnEnd([this] { transport_->EndTurn(); });
-    acceptor_->Start();
+    acceptor_->Start(std::move(listening->sockets));
     poller_.Start();
   }
   ~Node() override {
