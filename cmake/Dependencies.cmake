@@ -35,11 +35,6 @@ if(NOT RocksDB_VERSION MATCHES "^(7\\.8|9)\\." AND NOT (RocksDB_VERSION MATCHES 
   message(FATAL_ERROR "kv739 needs RocksDB 7.8, or 8.9.1 to 9.x, but this system has ${RocksDB_VERSION}.")
 endif()
 find_package(Boost 1.74 CONFIG REQUIRED)  # headers alone
-if(KV739_SANITIZE MATCHES "thread")
-  # The thread sanitizer does not know fences. Nothing of ours relies on those
-  # that Asio puts around handlers: its queue has a mutex.
-  target_compile_definitions(Boost::headers INTERFACE BOOST_ASIO_DISABLE_FENCED_BLOCK)
-endif()
 find_package(ZLIB REQUIRED)
 find_package(yaml-cpp 0.7 CONFIG REQUIRED)
 find_package(CLI11 2.1 CONFIG REQUIRED)

@@ -2,21 +2,18 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <optional>
 #include <string>
 #include <utility>
 
 // After <utility>, which it forgets.
-#include <boost/asio/generic/stream_protocol.hpp>
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 
 #include "absl/strings/match.h"
@@ -36,15 +33,11 @@
 namespace kv739::http {
 namespace {
 
-namespace asio = boost::asio;
-using ErrorCode = boost::system::error_code;
 using SteadyClock = std::chrono::steady_clock;
 
 // How long what a client still sends is taken and thrown away after our last
 // word: closed at once, the answer would be lost with it.
 constexpr absl::Duration kLeaveTime = absl::Seconds(2);
-// A read that is given up may be between two steps: then again.
-constexpr absl::Duration kCancelAgain = absl::Milliseconds(50);
 constexpr absl::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
 // The type of the first record of TLS.
 constexpr char kHandshake = 0x16;
@@ -55,6 +48,8 @@ constexpr size_t kMaxGzip = 2 << 20;
 // What is read at a time: most requests at once, and then their bodies.
 constexpr size_t kHeadRead = 4 << 10;
 constexpr size_t kBodyRead = 64 << 10;
+
+bool MustRetry() { return errno == EAGAIN || errno == EINTR; }
 
 // 503 promises that nothing took effect, which is certain only for a read.
 Response NoResponse(bool is_read, absl::string_view code,
@@ -84,45 +79,33 @@ MemoryBudget::Lease Charge(MemoryBudget* budget, bool is_read,
 
 class BeastConnection final
     : public Connection,
+      public server::Poller::Watcher,
       public std::enable_shared_from_this<BeastConnection> {
  public:
-  BeastConnection(int fd, ConnectionParts parts)
+  BeastConnection(Socket socket, ConnectionParts parts)
       : parts_(std::move(parts)),
-        client_(server::RemoteHostOf(fd)),
-        local_(server::LocalHostOf(fd)),
-        socket_(*parts_.context),
-        stream_(Socket(fd)),
-        timer_(*parts_.context) {
-    sockaddr_storage address = {};
-    socklen_t size = sizeof address;
-    getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size);
-    ErrorCode error;
-    socket_.assign(asio::generic::stream_protocol(address.ss_family, 0), fd,
-                   error);
-    if (error) ::close(fd);  // the first read says so
-    socket_.non_blocking(true, error);
-  }
-
-  ~BeastConnection() override { stream_.Release(); }
+        client_(server::RemoteHostOf(socket.fd())),
+        local_(server::LocalHostOf(socket.fd())),
+        stream_(std::move(socket)) {}
 
   void Start(std::function<void(Connection*)> on_closed) override {
-    on_closed_ = std::move(on_closed);
+    Watch(std::move(on_closed));
     AwaitRequest();
+    OnReady(EPOLLIN);  // the request has often arrived already
   }
 
   void Refuse(Response response,
               std::function<void(Connection*)> on_closed) override {
-    on_closed_ = std::move(on_closed);
-    keep_ = false;
-    Send(std::move(response));
+    Watch(std::move(on_closed));
+    Guarded([&] { Reject(std::move(response)); });
   }
 
   void Close() override {
     if (state_ == State::kClosed) return;
     state_ = State::kClosed;
-    timer_.cancel();
-    ErrorCode ignored;
-    socket_.close(ignored);
+    parts_.poller->Cancel(&timer_);
+    parts_.poller->Unwatch(watch_, stream_.fd());
+    stream_.Close();
     DropRequest();
     DropResponse();
     producer_ = nullptr;
@@ -142,24 +125,53 @@ class BeastConnection final
     return absl::FromChrono(SteadyClock::now() - since_);
   }
 
+  void OnReady(uint32_t events) override {
+    if ((events & (EPOLLERR | EPOLLHUP)) != 0) events |= EPOLLIN | EPOLLOUT;
+    if ((events & AwaitedEvents()) == 0) return WaitFor(AwaitedEvents());
+    if ((events & EPOLLOUT) != 0) Resume(std::exchange(on_writable_, nullptr));
+    if ((events & EPOLLIN) != 0) Resume(std::exchange(on_readable_, nullptr));
+  }
+
  private:
+  using Continuation = void (BeastConnection::*)();
+
+  void Watch(std::function<void(Connection*)> on_closed) {
+    on_closed_ = std::move(on_closed);
+    watch_ = parts_.poller->Watch(stream_.fd(), events_, shared_from_this());
+  }
+
+  uint32_t AwaitedEvents() const {
+    return (on_readable_ != nullptr ? uint32_t{EPOLLIN} : 0) |
+           (on_writable_ != nullptr ? uint32_t{EPOLLOUT} : 0);
+  }
+
+  // An event stays in the set until it comes unasked, so a request usually
+  // changes nothing. With EPOLLET alone, a broken socket is reported only once.
+  void WaitFor(uint32_t events) {
+    if (std::exchange(events_, events) == events) return;
+    parts_.poller->Change(watch_, stream_.fd(), events != 0 ? events : EPOLLET);
+  }
+
   // Every callback of a connection runs in this.
   void Guarded(absl::FunctionRef<void()> step) {
     if (state_ != State::kClosed && !RunCatching(step)) Close();
+    if (state_ != State::kClosed) WaitFor(events_ | AwaitedEvents());
   }
 
-  // A completion handler that keeps the connection alive and calls `step`.
-  template <typename... Arguments>
-  auto Then(void (BeastConnection::*step)(Arguments...)) {
-    return [self = shared_from_this(), step](Arguments... arguments) {
-      self->Guarded([&] { (self.get()->*step)(arguments...); });
-    };
+  void Resume(Continuation step) {
+    if (step != nullptr) Guarded([&] { (this->*step)(); });
+  }
+
+  // After the other connections, unless the state changes before.
+  void ResumeSoon(Continuation step) {
+    parts_.poller->Post([self = shared_from_this(), step, turn = turn_] {
+      if (self->turn_ == turn) self->Resume(step);
+    });
   }
 
   void Enter(State state, absl::Duration at_most) {
     state_ = state;
     since_ = SteadyClock::now();
-    late_ = false;
     ++turn_;
     stall_check_ = SteadyClock::time_point::max();
     SetDeadline(since_ + absl::ToChronoNanoseconds(at_most));
@@ -182,11 +194,11 @@ class BeastConnection final
 
   void Wake(SteadyClock::time_point at) {
     wakes_at_ = at;
-    timer_.expires_at(at);
-    timer_.async_wait([weak = weak_from_this()](const ErrorCode& error) {
-      const auto self = weak.lock();
-      if (!error && self != nullptr) self->Guarded([&] { self->OnTimer(); });
-    });
+    parts_.poller->Cancel(&timer_);
+    timer_ = parts_.poller->After(absl::FromChrono(at - SteadyClock::now()),
+                                  [self = shared_from_this()] {
+                                    self->Resume(&BeastConnection::OnTimer);
+                                  });
   }
 
   void OnTimer() {
@@ -213,11 +225,9 @@ class BeastConnection final
                               "too many large requests are being received",
                               "the request had no effect; retry later"));
         }
-        late_ = true;
-        ErrorCode ignored;
-        socket_.cancel(ignored);  // the read ends, see Fail()
-        return SetDeadline(SteadyClock::now() +
-                           absl::ToChronoNanoseconds(kCancelAgain));
+        if (in_handshake_) return Close();  // it could not read a response
+        return Reject(Error(408, "too_slow", "timed out reading the request",
+                            "retry the request"));
       }
       case State::kAnswering: {
         if (producer_ != nullptr) return Produce();
@@ -241,7 +251,7 @@ class BeastConnection final
     if (buffer_.size() > 0) {
       // The next one has come with the last. Not here: many may have.
       Enter(State::kReceiving, parts_.limits->head_time);
-      return asio::post(*parts_.context, Then(&BeastConnection::Parse));
+      return ResumeSoon(&BeastConnection::Parse);
     }
     if (buffer_.capacity() > kHeadRead) buffer_.shrink_to_fit();
     Enter(State::kIdle, parts_.limits->idle_time);
@@ -249,18 +259,9 @@ class BeastConnection final
   }
 
   void AwaitMore() {
-    if (parts_.access->tls() == nullptr) {
-      // One call of the kernel less than to wait first.
-      return socket_.async_read_some(Room(), Then(&BeastConnection::OnRead));
-    }
-    if (stream_.HasMore()) {
-      return asio::post(*parts_.context, Then(&BeastConnection::Read));
-    }
-    socket_.async_wait(asio::socket_base::wait_read,
-                       Then(&BeastConnection::OnReady));
+    if (stream_.HasMore()) return ResumeSoon(&BeastConnection::Read);
+    on_readable_ = &BeastConnection::Read;
   }
-
-  void OnReady(ErrorCode error) { error ? Fail(error) : Read(); }
 
   // Looks for TLS before the first request, and does its handshake. False while
   // no request can be read.
@@ -282,6 +283,7 @@ class BeastConnection final
       if (shakes && tls != nullptr) {
         stream_.BeginTls(*tls, /*as_server=*/true);
         in_handshake_ = true;
+        Receiving();
       } else if (parts_.access->mode() == server::TlsMode::kRequire) {
         constexpr char kOnly[] = "this port accepts only HTTPS";
         NoteRefused(absl::UnauthenticatedError(kOnly));
@@ -298,8 +300,7 @@ class BeastConnection final
         AwaitMore();
         return false;
       case Stream::Handshake::kWrites:
-        socket_.async_wait(asio::socket_base::wait_write,
-                           Then(&BeastConnection::OnReady));
+        on_writable_ = &BeastConnection::Read;
         return false;
       case Stream::Handshake::kFailed:
         if (absl::IsUnauthenticated(stream_.status())) {
@@ -316,34 +317,32 @@ class BeastConnection final
   }
 
   void Read() {
-    Receiving();
     if ((new_ || in_handshake_) && !Secure()) return;
-    const auto room = Room();
-    ErrorCode error;
+    const size_t wanted = parser_->has_head() ? kUncountedBytes : kHeadRead;
     const ssize_t size =
-        stream_.Read({static_cast<char*>(room.data()), room.size()});
-    if (size == 0) error = asio::error::eof;
-    if (size < 0) error.assign(errno, boost::system::system_category());
-    if (error == asio::error::would_block) return AwaitMore();
-    OnRead(error, size > 0 ? static_cast<size_t>(size) : 0);
+        Receive(request_lease_.bytes() > 0 ? kBodyRead : wanted);
+    const bool waits = size < 0 && MustRetry();
+    // A part of a TLS record begins a request, too.
+    if (!waits || stream_.has_tls()) Receiving();
+    if (waits) return AwaitMore();
+    if (size > 0) return Parse();
+    if (size == 0 && parser_->started()) {
+      return Reject(Malformed("it is incomplete"));
+    }
+    Close();  // the client has gone
   }
 
-  // For the next bytes.
-  asio::mutable_buffer Room() {
-    if (request_lease_.bytes() > 0) return buffer_.prepare(kBodyRead);
-    return buffer_.prepare(parser_->has_head() ? kUncountedBytes : kHeadRead);
+  // As Stream::Read(), into the buffer.
+  ssize_t Receive(size_t at_most) {
+    const ssize_t size = stream_.Read(
+        {static_cast<char*>(buffer_.prepare(at_most).data()), at_most});
+    if (size > 0) buffer_.commit(static_cast<size_t>(size));
+    return size;
   }
 
   void Receiving() {
     if (state_ != State::kIdle) return;
     Enter(State::kReceiving, parts_.limits->head_time);
-  }
-
-  void OnRead(ErrorCode error, size_t size) {
-    Receiving();
-    buffer_.commit(size);
-    if (error) return Fail(error);
-    Parse();
   }
 
   // Goes as far as what has come allows.
@@ -499,7 +498,7 @@ class BeastConnection final
         }
       });
     });
-    AwaitHangUp();
+    on_readable_ = &BeastConnection::OnFollowerReadable;
     Produce();
   }
 
@@ -531,8 +530,7 @@ class BeastConnection final
   void DropProducer() {
     producer_ = nullptr;
     streaming_ = false;
-    ErrorCode ignored;
-    socket_.cancel(ignored);  // AwaitHangUp()
+    on_readable_ = nullptr;
   }
 
   bool ChargeChunk(absl::string_view chunk, MemoryBudget::Lease* lease) {
@@ -564,8 +562,8 @@ class BeastConnection final
       streaming_ = true;
       // Otherwise the kernel queues megabytes for a client that does not read.
       constexpr int kMaxUnsentBytes = 128 << 10;
-      setsockopt(socket_.native_handle(), IPPROTO_TCP, TCP_NOTSENT_LOWAT,
-                 &kMaxUnsentBytes, sizeof kMaxUnsentBytes);
+      setsockopt(stream_.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kMaxUnsentBytes,
+                 sizeof kMaxUnsentBytes);
       keep_ = false;
       head_ = HeadOf(*step.response, {.http_1_0 = http_1_0_});
     }
@@ -582,20 +580,12 @@ class BeastConnection final
   }
 
   // Only a read tells that the client of a quiet producer has gone.
-  void AwaitHangUp() {
-    socket_.async_wait(asio::socket_base::wait_read,
-                       Then(&BeastConnection::OnFollowerReadable));
-  }
-
-  void OnFollowerReadable(ErrorCode error) {
-    if (error || producer_ == nullptr) return;
+  void OnFollowerReadable() {
     if (buffer_.size() >= kHeadRead) return;  // of the next request
-    const auto room = buffer_.prepare(kHeadRead);
-    const ssize_t size =
-        stream_.Read({static_cast<char*>(room.data()), room.size()});
-    if (size > 0) buffer_.commit(static_cast<size_t>(size));
-    if (size > 0 || (size < 0 && (errno == EAGAIN || errno == EINTR))) {
-      return AwaitHangUp();
+    const ssize_t size = Receive(kHeadRead);
+    if (size > 0 || (size < 0 && MustRetry())) {
+      on_readable_ = &BeastConnection::OnFollowerReadable;
+      return;
     }
     if (size < 0 || streaming_) return Close();
     // Some clients end their side after the request, and still read.
@@ -603,19 +593,6 @@ class BeastConnection final
                   absl::ToChronoNanoseconds(parts_.limits->answer_time);
     producer_->OnHangUp();
     OnWake();
-  }
-
-  // A request could not be read to its end.
-  void Fail(const ErrorCode& error) {
-    if (in_handshake_) return Close();  // he could not read an answer
-    if (late_) {
-      return Reject(Error(408, "too_slow", "timed out reading the request",
-                          "retry the request"));
-    }
-    if (error == asio::error::eof && parser_->started()) {
-      return Reject(Malformed("it is incomplete"));
-    }
-    Close();  // the client has gone
   }
 
   // Sends the last response of this connection.
@@ -644,6 +621,7 @@ class BeastConnection final
   void Send(Response response, MemoryBudget::Lease lease = {}) {
     if (parts_.on_response) parts_.on_response(response.status);
     Enter(State::kSending, parts_.limits->send_time);
+    on_readable_ = nullptr;
     DropRequest();
     response_lease_ = std::move(lease);
     if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
@@ -672,16 +650,11 @@ class BeastConnection final
       parts[count++] = {const_cast<char*>(rest.data()), rest.size()};
     }
     const ssize_t n = count == 0 ? 0 : stream_.Write({parts.data(), count});
-    if (n < 0 && errno != EAGAIN && errno != EINTR) {
-      return OnSent({errno, boost::system::system_category()});
-    }
+    if (n < 0 && !MustRetry()) return Close();
     if (n > 0) sent_ += static_cast<size_t>(n);
-    if (sent_ == total) return OnSent({});
-    socket_.async_wait(asio::socket_base::wait_write,
-                       Then(&BeastConnection::OnWritable));
+    if (sent_ == total) return OnSent();
+    on_writable_ = &BeastConnection::SendRest;
   }
-
-  void OnWritable(ErrorCode error) { error ? OnSent(error) : SendRest(); }
 
   void Compress(Response* response) const {
     if (!response->compressible || !response->content_encoding.empty()) return;
@@ -702,13 +675,11 @@ class BeastConnection final
     shared_lease_ = nullptr;
   }
 
-  void OnSent(const ErrorCode& error) {
+  void OnSent() {
     DropResponse();
-    if (error) return Close();
     if (producer_ != nullptr) {
       Enter(State::kAnswering, parts_.limits->answer_time);
-      // Not here: other connections get their turn.
-      return asio::post(*parts_.context, Then(&BeastConnection::OnWake));
+      return ResumeSoon(&BeastConnection::OnWake);
     }
     if (keep_ && !finishing_) return AwaitRequest();
     stream_.EndWrites();
@@ -717,22 +688,23 @@ class BeastConnection final
   }
 
   void Drain() {
-    socket_.async_read_some(asio::buffer(scrap_),
-                            Then(&BeastConnection::OnDrained));
-  }
-
-  void OnDrained(ErrorCode error, size_t /*size*/) {
-    error ? Close() : Drain();
+    std::array<char, 16 << 10> scrap;
+    const ssize_t size = recv(stream_.fd(), scrap.data(), scrap.size(), 0);
+    if (size == 0 || (size < 0 && !MustRetry())) return Close();
+    on_readable_ = &BeastConnection::Drain;
   }
 
   const ConnectionParts parts_;
   const std::string client_;
   const std::string local_;
-  asio::generic::stream_protocol::socket socket_;
-  Stream stream_;  // over the socket, which asio closes
-  bool new_ = true;
+  Stream stream_;
+  server::Poller::WatchId watch_ = 0;
+  uint32_t events_ = EPOLLIN;           // that the poller reports
+  Continuation on_readable_ = nullptr;  // each of these is called once
+  Continuation on_writable_ = nullptr;
+  bool new_ = parts_.access->tls() != nullptr;
   bool in_handshake_ = false;
-  asio::steady_timer timer_;
+  server::Poller::TimerId timer_;
   SteadyClock::time_point wakes_at_ = SteadyClock::time_point::max();
   std::function<void(Connection*)> on_closed_;
 
@@ -740,7 +712,6 @@ class BeastConnection final
   SteadyClock::time_point since_ = SteadyClock::now();
   SteadyClock::time_point deadline_;  // of this state
   uint64_t turn_ = 0;                 // one for each state entered
-  bool late_ = false;  // the deadline has ended the read under way
 
   boost::beast::flat_buffer buffer_;
   std::optional<RequestParser> parser_;  // until the request is complete
@@ -759,7 +730,6 @@ class BeastConnection final
   std::shared_ptr<SharedChunk> shared_;
   std::string tail_;
   size_t sent_ = 0;  // of these four
-  std::array<char, 4096> scrap_;
 
   bool follower_ = false;
   std::shared_ptr<Producer> producer_;
@@ -777,8 +747,9 @@ class BeastConnection final
 
 }  // namespace
 
-std::shared_ptr<Connection> Connection::Make(int fd, ConnectionParts parts) {
-  return std::make_shared<BeastConnection>(fd, std::move(parts));
+std::shared_ptr<Connection> Connection::Make(Socket socket,
+                                             ConnectionParts parts) {
+  return std::make_shared<BeastConnection>(std::move(socket), std::move(parts));
 }
 
 }  // namespace kv739::http

@@ -2,7 +2,7 @@
 // and sends the answers, within the limits. An exception, of the parser or of a
 // handler, closes this connection only.
 //
-// Threads: the one that runs the context.
+// Threads: the poller's.
 #ifndef KV739_SERVER_HTTP_CONNECTION_H_
 #define KV739_SERVER_HTTP_CONNECTION_H_
 
@@ -16,16 +16,13 @@
 #include "server/http/memory_budget.h"
 #include "server/http/router.h"
 #include "server/http/worker.h"
-
-namespace boost::asio {
-class io_context;
-}
+#include "server/net/poller.h"
 
 namespace kv739::http {
 
-// All must stay valid until the context is gone.
+// All must stay valid until the connection is closed.
 struct ConnectionParts {
-  boost::asio::io_context* context = nullptr;  // runs on the worker's thread
+  server::Poller* poller = nullptr;  // runs on the worker's thread
   std::shared_ptr<Worker> worker;
   const Router* router = nullptr;
   const Limits* limits = nullptr;
@@ -53,9 +50,8 @@ class Connection {
     kClosed,
   };
 
-  // `fd` is a connected stream socket, and the connection's from here on. The
-  // caller keeps the connection until it is closed.
-  static std::shared_ptr<Connection> Make(int fd, ConnectionParts parts);
+  // `socket` is connected and non-blocking.
+  static std::shared_ptr<Connection> Make(Socket socket, ConnectionParts parts);
   virtual ~Connection() = default;
 
   // `on_closed` is called once, at the end.

@@ -14,6 +14,8 @@
 namespace kv739::server {
 namespace {
 
+thread_local const Poller* poller_of_thread = nullptr;
+
 // Only a lack of descriptors at the start, or a mistake of ours.
 [[noreturn]] void Die(const char* what) {
   std::perror(what);
@@ -38,7 +40,7 @@ Poller::Poller()
     : epoll_(Checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1")),
       wake_(Checked(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), "eventfd")) {
   epoll_event event = {};
-  event.events = EPOLLIN;
+  event.events = EPOLLIN | EPOLLET;  // so it need not be read
   event.data.u64 = 0;
   Checked(epoll_ctl(epoll_, EPOLL_CTL_ADD, wake_, &event), "epoll_ctl");
 }
@@ -75,7 +77,8 @@ bool Poller::Post(absl::AnyInvocable<void()> task) {
     const std::lock_guard lock(mutex_);
     if (stopping_) return false;
     posted_.push_back(std::move(task));
-    if (posted_.size() > 1) return true;  // somebody has woken it
+    // Somebody has woken it, or it will look at the end of this turn.
+    if (posted_.size() > 1 || poller_of_thread == this) return true;
   }
   const uint64_t one = 1;
   (void)!write(wake_, &one, sizeof one);
@@ -131,34 +134,34 @@ int Poller::WaitMillis() const {
 }
 
 void Poller::Run() {
-  std::array<epoll_event, kMaxEvents> events;
+  poller_of_thread = this;
   for (;;) {
-    const int count =
-        epoll_wait(epoll_, events.data(), kMaxEvents, WaitMillis());
-    if (count < 0 && errno != EINTR) Die("epoll_wait");
-    bool woken = false;
-    for (int i = 0; i < count; ++i) {
-      const epoll_event& event = events[static_cast<size_t>(i)];
-      if (event.data.u64 == 0) {
-        woken = true;
-        continue;
-      }
-      const uint64_t id = event.data.u64;  // a copy: the field is not aligned
-      auto it = watchers_.find(id);
-      if (it == watchers_.end()) continue;  // let go of in this turn
-      const std::shared_ptr<Watcher> watcher = it->second;
-      watcher->OnReady(event.events);
-    }
-    if (woken) {
-      uint64_t ignored;
-      (void)!read(wake_, &ignored, sizeof ignored);
-      RunPosted();
-    }
-    RunTimers();
-    if (turn_end_) turn_end_();
+    Turn(has_posted_ ? 0 : WaitMillis());
     const std::lock_guard lock(mutex_);
     if (stopping_) return;
+    has_posted_ = !posted_.empty();
   }
+}
+
+bool Poller::Turn(int wait_millis) {
+  std::array<epoll_event, kMaxEvents> events;
+  const int count = epoll_wait(epoll_, events.data(), kMaxEvents, wait_millis);
+  if (count < 0 && errno != EINTR) Die("epoll_wait");
+  bool woken = has_posted_;
+  for (int i = 0; i < count; ++i) {
+    const epoll_event& event = events[static_cast<size_t>(i)];
+    const uint64_t id = event.data.u64;  // a copy: the field is not aligned
+    woken = woken || id == 0;
+    auto it = watchers_.find(id);
+    if (it == watchers_.end())
+      continue;  // the eventfd, or let go of in this turn
+    const std::shared_ptr<Watcher> watcher = it->second;
+    watcher->OnReady(event.events);
+  }
+  if (woken) RunPosted();
+  RunTimers();
+  if (turn_end_) turn_end_();
+  return count > 0;
 }
 
 void Poller::RunPosted() {

@@ -60,6 +60,10 @@ class Poller {
   TimerId After(absl::Duration delay, absl::AnyInvocable<void()> task);
   void Cancel(TimerId* timer);  // nothing when it has run; sets it to none
 
+  // Instead of Start(): one turn in the caller's thread, which waits for at
+  // most `wait_millis`. False if no socket was ready and nothing was posted.
+  bool Turn(int wait_millis);
+
   static uint64_t NowNanos();  // monotonic
 
  private:
@@ -79,6 +83,7 @@ class Poller {
   std::vector<absl::AnyInvocable<void()>> posted_;
   bool stopping_ = false;
 
+  bool has_posted_ = false;  // at the end of the last turn
   absl::flat_hash_map<WatchId, std::shared_ptr<Watcher>> watchers_;
   WatchId last_watch_ = 0;                                // 0 is the eventfd
   std::map<TimerId, absl::AnyInvocable<void()>> timers_;  // by time

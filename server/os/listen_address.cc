@@ -18,9 +18,20 @@ namespace {
 // some machines.
 constexpr int kBacklog = 4096;
 
-// 0, or why the address cannot be listened on. "::" takes IPv4 in, too, where
-// it is `alone`.
-int TryListen(const SocketAddress& address, bool alone, Socket* out) {
+std::vector<std::string> NumericHostsOf(absl::string_view host_port) {
+  std::vector<std::string> hosts;
+  const auto addresses = ResolveHostPort(host_port);
+  if (!addresses.ok()) return hosts;
+  for (const SocketAddress& address : *addresses) {
+    hosts.push_back(NumericHost(address.storage));
+  }
+  return hosts;
+}
+
+}  // namespace
+
+int TryListen(const SocketAddress& address, bool alone, Socket* out,
+              sockaddr_storage* bound) {
   const int family = address.storage.ss_family;
   Socket fd(socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!fd) return errno;
@@ -37,21 +48,11 @@ int TryListen(const SocketAddress& address, bool alone, Socket* out) {
       listen(fd.fd(), kBacklog) != 0) {
     return errno;
   }
+  socklen_t size = sizeof *bound;
+  getsockname(fd.fd(), reinterpret_cast<sockaddr*>(bound), &size);
   *out = std::move(fd);
   return 0;
 }
-
-std::vector<std::string> NumericHostsOf(absl::string_view host_port) {
-  std::vector<std::string> hosts;
-  const auto addresses = ResolveHostPort(host_port);
-  if (!addresses.ok()) return hosts;
-  for (const SocketAddress& address : *addresses) {
-    hosts.push_back(NumericHost(address.storage));
-  }
-  return hosts;
-}
-
-}  // namespace
 
 absl::StatusOr<Listening> ListenOn(absl::string_view host_port) {
   absl::StatusOr<std::vector<SocketAddress>> addresses =
@@ -61,7 +62,8 @@ absl::StatusOr<Listening> ListenOn(absl::string_view host_port) {
   int unusable = 0;
   for (const SocketAddress& address : *addresses) {
     Socket fd;
-    const int error = TryListen(address, addresses->size() == 1, &fd);
+    sockaddr_storage bound = {};
+    const int error = TryListen(address, addresses->size() == 1, &fd, &bound);
     if (error == EADDRNOTAVAIL || error == EAFNOSUPPORT) {
       unusable = error;  // a machine without IPv6
       continue;
@@ -75,9 +77,6 @@ absl::StatusOr<Listening> ListenOn(absl::string_view host_port) {
       return absl::FailedPreconditionError(absl::StrCat(
           "cannot listen on ", host_port, ": ", std::strerror(error)));
     }
-    sockaddr_storage bound = {};
-    socklen_t size = sizeof bound;
-    getsockname(fd.fd(), reinterpret_cast<sockaddr*>(&bound), &size);
     listening.port = PortOf(bound);
     listening.addresses.push_back(FormatAddress(bound));
     listening.sockets.push_back(std::move(fd));

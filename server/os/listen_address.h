@@ -18,6 +18,11 @@ struct Listening {
   std::vector<std::string> addresses;  // of the sockets
 };
 
+// 0, or the errno why the address cannot be listened on. "::" takes IPv4 in,
+// too, where it is `alone`. Sets `bound`, which has the port chosen for port 0.
+int TryListen(const SocketAddress& address, bool alone, Socket* out,
+              sockaddr_storage* bound);
+
 // Listens on every address of the host that this machine has ("localhost" has
 // both loopbacks). With port 0 on the first one only.
 //   INVALID_ARGUMENT     not host:port, or the host is not known

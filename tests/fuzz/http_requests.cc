@@ -10,10 +10,6 @@
 #include <string>
 #include <utility>
 
-// After <utility>, which it forgets.
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
-
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -26,14 +22,14 @@ namespace {
 // Runs everything in the caller's thread.
 class InlineWorker : public http::Worker {
  public:
-  explicit InlineWorker(boost::asio::io_context* context) : context_(context) {}
+  explicit InlineWorker(server::Poller* poller) : poller_(poller) {}
   void Post(absl::AnyInvocable<void()> task) override {
-    boost::asio::post(*context_, std::move(task));
+    poller_->Post(std::move(task));
   }
   void After(absl::Duration, absl::AnyInvocable<void()>) override {}
 
  private:
-  boost::asio::io_context* const context_;
+  server::Poller* const poller_;
 };
 
 http::Limits SmallLimits() {
@@ -69,17 +65,18 @@ std::string Exchange(absl::string_view bytes, Piece piece) {
       socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0,
       "no sockets");
   const http::Limits limits = SmallLimits();
-  boost::asio::io_context context;
-  const auto worker = std::make_shared<InlineWorker>(&context);
+  server::Poller poller;
+  const auto worker = std::make_shared<InlineWorker>(&poller);
   bool closed = false;
   const auto connection = http::Connection::Make(
-      ends[0], {&context, worker, &Routes(), &limits,
-                std::make_shared<http::MemoryBudget>(limits.request_memory),
-                std::make_shared<http::MemoryBudget>(limits.response_memory)});
+      Socket(ends[0]),
+      {&poller, worker, &Routes(), &limits,
+       std::make_shared<http::MemoryBudget>(limits.request_memory),
+       std::make_shared<http::MemoryBudget>(limits.response_memory)});
   connection->Start([&](http::Connection*) { closed = true; });
   std::string answers;
   const auto settle = [&] {
-    while (context.poll() > 0) {
+    while (poller.Turn(0)) {
     }
     char buffer[4096];
     for (ssize_t n; (n = read(ends[1], buffer, sizeof buffer)) > 0;) {
