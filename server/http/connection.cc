@@ -28,6 +28,7 @@
 #include "server/http/header_rules.h"
 #include "server/http/producer.h"
 #include "server/http/request_parser.h"
+#include "server/net/tls_opening.h"
 #include "server/os/local_address.h"
 
 namespace kv739::http {
@@ -39,8 +40,6 @@ using SteadyClock = std::chrono::steady_clock;
 // word: closed at once, the answer would be lost with it.
 constexpr absl::Duration kLeaveTime = absl::Seconds(2);
 constexpr absl::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
-// The type of the first record of TLS.
-constexpr char kHandshake = 0x16;
 // A shorter answer is one packet as it is.
 constexpr size_t kWorthGzip = 1400;
 // Compressing a longer one would hold up all other connections.
@@ -225,7 +224,7 @@ class BeastConnection final
                               "too many large requests are being received",
                               "the request had no effect; retry later"));
         }
-        if (in_handshake_) return Close();  // it could not read a response
+        if (opening_) return Close();  // it could not read a response
         return Reject(Error(408, "too_slow", "timed out reading the request",
                             "retry the request"));
       }
@@ -263,53 +262,30 @@ class BeastConnection final
     on_readable_ = &BeastConnection::Read;
   }
 
-  // Looks for TLS before the first request, and does its handshake. False while
-  // no request can be read.
-  bool Secure() {
-    if (std::exchange(new_, false)) {
-      char first = 0;
-      const auto& tls = parts_.access->tls();
-      const ssize_t peeked = stream_.Peek({&first, 1});
-      if (peeked == 0) {  // a probe of the port, which is no refusal
-        Close();
-        return false;
-      }
-      if (peeked < 0 && errno == EAGAIN) {  // a spurious wake-up
-        new_ = true;
-        AwaitMore();
-        return false;
-      }
-      const bool shakes = peeked == 1 && first == kHandshake;
-      if (shakes && tls != nullptr) {
-        stream_.BeginTls(*tls, /*as_server=*/true);
-        in_handshake_ = true;
-        Receiving();
-      } else if (parts_.access->mode() == server::TlsMode::kRequire) {
-        constexpr char kOnly[] = "this port accepts only HTTPS";
-        NoteRefused(absl::UnauthenticatedError(kOnly));
-        Send(Error(400, "no_tls", kOnly, "use an https:// URL"));
-        return false;
-      }
+  // Before the first request, if the server has TLS.
+  void Open() {
+    using Step = server::TlsOpening::Step;
+    constexpr server::TlsOpening kOpening{.needs_tls =
+                                              "this port accepts only HTTPS"};
+    const Step step =
+        kOpening.Advance(*parts_.access, &stream_,
+                         [this](const absl::Status& why) { NoteRefused(why); });
+    if (stream_.has_tls()) Receiving();
+    switch (step) {
+      case Step::kReads:
+        return AwaitMore();
+      case Step::kWrites:
+        on_writable_ = &BeastConnection::Open;
+        return;
+      case Step::kOpen:
+        opening_ = false;
+        return Read();
+      case Step::kPlainText:
+        return Send(
+            Error(400, "no_tls", kOpening.needs_tls, "use an https:// URL"));
+      case Step::kClose:
+        return Close();
     }
-    if (!in_handshake_) return true;
-    switch (stream_.Shake()) {
-      case Stream::Handshake::kDone:
-        in_handshake_ = false;
-        return true;
-      case Stream::Handshake::kReads:
-        AwaitMore();
-        return false;
-      case Stream::Handshake::kWrites:
-        on_writable_ = &BeastConnection::Read;
-        return false;
-      case Stream::Handshake::kFailed:
-        if (absl::IsUnauthenticated(stream_.status())) {
-          NoteRefused(stream_.status());
-        }
-        Close();
-        return false;
-    }
-    return false;
   }
 
   void NoteRefused(const absl::Status& why) const {
@@ -317,7 +293,7 @@ class BeastConnection final
   }
 
   void Read() {
-    if ((new_ || in_handshake_) && !Secure()) return;
+    if (opening_) return Open();
     const size_t wanted = parser_->has_head() ? kUncountedBytes : kHeadRead;
     const ssize_t size =
         Receive(request_lease_.bytes() > 0 ? kBodyRead : wanted);
@@ -702,8 +678,7 @@ class BeastConnection final
   uint32_t events_ = EPOLLIN;           // that the poller reports
   Continuation on_readable_ = nullptr;  // each of these is called once
   Continuation on_writable_ = nullptr;
-  bool new_ = parts_.access->tls() != nullptr;
-  bool in_handshake_ = false;
+  bool opening_ = parts_.access->tls() != nullptr;
   server::Poller::TimerId timer_;
   SteadyClock::time_point wakes_at_ = SteadyClock::time_point::max();
   std::function<void(Connection*)> on_closed_;

@@ -1,6 +1,5 @@
 #include "server/peer/acceptor.h"
 
-#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
@@ -10,21 +9,13 @@
 
 #include "absl/strings/string_view.h"
 #include "server/net/tcp_options.h"
+#include "server/net/tls_opening.h"
 
 namespace kv739::server {
 namespace {
 
-// A TLS record with the fatal alert handshake_failure (RFC 8446, section 6).
-constexpr absl::string_view kHandshakeFailure("\x15\x03\x03\x00\x02\x02\x28",
-                                              7);
-
 bool IsUndecided(const absl::StatusOr<Opening>& opening) {
   return opening.ok() && opening->kind == Opening::Kind::kUndecided;
-}
-
-bool CallerHasClosed(int fd) {
-  pollfd state = {fd, POLLRDHUP, 0};
-  return ::poll(&state, 1, 0) > 0;
 }
 
 }  // namespace
@@ -51,43 +42,31 @@ class Acceptor::Waiting : public Poller::Watcher {
   Stream TakeStream() { return std::move(stream_); }
 
   // What has come so far, which stays there; UNAVAILABLE when the other side
-  // has gone, UNAUTHENTICATED for a handshake that fails.
+  // has gone or its handshake has failed.
   absl::StatusOr<Opening> Look() {
-    while (true) {
-      if (in_handshake_) {
-        const Stream::Handshake step = stream_.Shake();
-        if (step == Stream::Handshake::kFailed) return stream_.status();
-        if (step != Stream::Handshake::kDone) return Opening();
-        in_handshake_ = false;
-      }
-      char first[kOpeningBytes];
-      const ssize_t n = stream_.Peek(absl::MakeSpan(first));
-      if (n < 0 && (errno == EAGAIN || errno == EINTR)) return Opening();
-      if (n <= 0) return absl::UnavailableError("closed by the other side");
-      absl::StatusOr<Opening> opening =
-          ReadOpening(absl::string_view(first, static_cast<size_t>(n)));
-      if (!opening.ok() || stream_.has_tls()) return opening;
-      const bool of_grpc = opening->kind == Opening::Kind::kOtherTls;
-      if (opening->kind != Opening::Kind::kTls && !of_grpc) return opening;
-      // Handshakes with callers that have given up would keep a busy server
-      // from ever reaching one that is still waiting.
-      if (CallerHasClosed(stream_.fd())) {
-        return absl::UnavailableError("closed by the other side");
-      }
-      if (of_grpc) return opening;
-      const auto& tls = acceptor_->options_.access->tls();
-      if (tls == nullptr) {
-        // Without it the client could not tell this from a server that is down.
-        (void)!send(stream_.fd(), kHandshakeFailure.data(),
-                    kHandshakeFailure.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-        return absl::UnauthenticatedError("TLS is off on this server");
-      }
-      // It is there.
-      stream_.Read(absl::MakeSpan(first, kTlsMagic.size()));
-      stream_.BeginTls(*tls, /*as_server=*/true,
-                       acceptor_->options_.access->encrypter());
-      in_handshake_ = true;
+    if (!is_open_) {
+      // IsWelcome() applies the mode, because gRPC has its own TLS.
+      const Options& options = acceptor_->options_;
+      const TlsOpening::Step step = TlsOpening{.has_magic = true}.Advance(
+          *options.access, &stream_, [&](const absl::Status& why) {
+            options.on_stranger(PeerAddress(fd()), why);
+          });
+      if (step == TlsOpening::Step::kClose)
+        return absl::UnavailableError("closed");
+      if (step != TlsOpening::Step::kOpen) return Opening();
+      is_open_ = true;
     }
+    char first[kOpeningBytes];
+    const ssize_t n = stream_.Peek(absl::MakeSpan(first));
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) return Opening();
+    if (n <= 0) return absl::UnavailableError("closed");
+    absl::StatusOr<Opening> opening =
+        ReadOpening(absl::string_view(first, static_cast<size_t>(n)));
+    const bool of_grpc =
+        opening.ok() && opening->kind == Opening::Kind::kOtherTls;
+    if (of_grpc && CallerHasClosed(fd()))
+      return absl::UnavailableError("closed");
+    return opening;
   }
 
   void OnReady(uint32_t events) override {
@@ -103,7 +82,7 @@ class Acceptor::Waiting : public Poller::Watcher {
  private:
   Acceptor* const acceptor_;
   Stream stream_;
-  bool in_handshake_ = false;
+  bool is_open_ = false;  // TlsOpening is done
   const int listener_;
   uint64_t number_ = 0;
   Poller::WatchId watch_ = 0;
@@ -145,10 +124,6 @@ void Acceptor::Accept(Socket socket, int listener) {
 void Acceptor::HandOn(Stream stream, int listener,
                       const absl::StatusOr<Opening>& opening) {
   if (absl::IsUnavailable(opening.status())) return;
-  if (absl::IsUnauthenticated(opening.status())) {
-    options_.on_stranger(PeerAddress(stream.fd()), opening.status());
-    return;
-  }
   if (!opening.ok()) {
     options_.on_bad_peer(stream.fd(), opening.status());
     return;

@@ -13,14 +13,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/log/logging.h"
+#include "server/net/tls_opening.h"
 #include "server/os/local_address.h"
 #include "server/redis/workspace/read_budget.h"
 
 namespace kv739::redis {
 namespace {
 
-// The type of the first record of TLS.
-constexpr char kTlsHandshakeByte = 0x16;
 // A connection may always hold this much, so that small commands go on when
 // memory is short. Before AUTH it is also the limit of unread replies.
 constexpr size_t kAllowanceBytes = 64 << 10;
@@ -77,37 +76,25 @@ void Connection::Start() {
 }
 
 void Connection::Greet() {
-  char first = 0;
-  const ssize_t peeked = stream_.Peek({&first, 1});
-  if (peeked < 0 && MustRetry()) return;
-  if (peeked <= 0) return Close();
-  progress_at_ = Now();
-  if (first == kTlsHandshakeByte) {
-    stream_.BeginTls(*access().tls(), /*as_server=*/true);
-    state_ = State::kHandshake;
-  } else if (access().mode() == server::TlsMode::kRequire) {
-    NoteRefused(absl::UnauthenticatedError("this server requires TLS"));
-    state_ = State::kOpen;
-    Refuse(
-        "ERR this server requires TLS: use a rediss:// URL, or redis-cli "
-        "--tls");
-  } else {
-    Open();
-  }
-}
-
-void Connection::Shake() {
-  switch (stream_.Shake()) {
-    case Stream::Handshake::kDone:
-      return Open();
-    case Stream::Handshake::kReads:
+  using Step = server::TlsOpening::Step;
+  constexpr server::TlsOpening kOpening{.needs_tls =
+                                            "this server requires TLS"};
+  if (!stream_.has_tls()) progress_at_ = Now();
+  switch (kOpening.Advance(access(), &stream_, [this](const absl::Status& why) {
+    access().Note(nullptr, address_, "connect", "Redis", why);
+  })) {
+    case Step::kReads:
       return WaitFor(EPOLLIN);
-    case Stream::Handshake::kWrites:
+    case Step::kWrites:
       return WaitFor(EPOLLOUT);
-    case Stream::Handshake::kFailed:
-      if (absl::IsUnauthenticated(stream_.status())) {
-        NoteRefused(stream_.status());
-      }
+    case Step::kOpen:
+      return Open();
+    case Step::kPlainText:
+      state_ = State::kOpen;
+      return Refuse(
+          "ERR this server requires TLS: use a rediss:// URL, or redis-cli "
+          "--tls");
+    case Step::kClose:
       return Close();
   }
 }
@@ -141,15 +128,10 @@ std::string Connection::WriteDenial(const server::Sender& sender) const {
       "; authenticate with a role that can write, or set redis.remote_writes");
 }
 
-void Connection::NoteRefused(const absl::Status& why) const {
-  access().Note(nullptr, address_, "connect", "Redis", why);
-}
-
 // ---- receiving ----
 
 void Connection::OnReady(uint32_t events) {
   if (state_ == State::kNew) Greet();
-  if (state_ == State::kHandshake) Shake();
   if (state_ != State::kOpen && state_ != State::kLeaving) return;
   if ((events & EPOLLERR) != 0) return OnGone(PendingErrorOf(stream_.fd()));
   if (MayRead()) {
@@ -186,8 +168,9 @@ void Connection::Read() {
   if (access().IsStale(stream_.principal())) input_ended_ = true;
   if (input_ended_) return;
   progress_at_ = Now();
-  const bool wants_tls = !has_read_ && !stream_.has_tls() &&
-                         shared_->buffer.front() == kTlsHandshakeByte;
+  const bool wants_tls =
+      !has_read_ && !stream_.has_tls() &&
+      shared_->buffer.front() == server::kTlsHandshakeByte[0];
   has_read_ = true;
   if (wants_tls) return Refuse("ERR TLS is off on this server");
   input_.Append({shared_->buffer.data(), static_cast<size_t>(size)});
@@ -387,9 +370,8 @@ void Connection::CheckTime(absl::Duration now) {
   switch (state_) {
     case State::kNew:
       // A pool may connect long before its first command.
-      if (access().mode() != server::TlsMode::kRequire) return;
-      [[fallthrough]];
-    case State::kHandshake:
+      if (!stream_.has_tls() && access().mode() != server::TlsMode::kRequire)
+        return;
       if (waited > options.handshake_time) Close();
       return;
     case State::kOpen:
@@ -431,7 +413,7 @@ void Connection::Drop(absl::string_view why) {
 
 void Connection::EndInput() {
   input_ended_ = true;
-  if (state_ == State::kNew || state_ == State::kHandshake) return Close();
+  if (state_ == State::kNew) return Close();
   Wake();
 }
 

@@ -112,8 +112,7 @@ class Connection final : public server::Poller::Watcher,
 
  private:
   enum class State : uint8_t {
-    kNew,  // the first byte will tell whether the client uses TLS
-    kHandshake,
+    kNew,  // until the first byte, or the end of the TLS handshake
     kOpen,
     kLeaving,  // everything has been sent
     kClosed,
@@ -123,10 +122,8 @@ class Connection final : public server::Poller::Watcher,
   absl::Duration Now() const;
 
   void Greet();
-  void Shake();
   void Open();
   std::string WriteDenial(const server::Sender& sender) const;
-  void NoteRefused(const absl::Status& why) const;
 
   void Read();
   void OnGone(int error);
