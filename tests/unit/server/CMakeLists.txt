@@ -68,6 +68,9 @@ file(GLOB redis_tests CONFIGURE_DEPENDS redis/*_test.cc)
 kv739_tests(redis_tests TESTS ${redis_tests} PREFIX redis_
   COVERS server/redis/ server/frontend/redis/
   LIBS kv739_redis kv739_memory_engine kv739_test_certificates LABELS unit threads)
+kv739_tests(port_tests TESTS net/ports_test.cc
+  COVERS server/net/ server/peer/ server/http/ server/frontend/redis/
+  LIBS kv739_redis kv739_test_certificates LABELS unit threads)
 
 # The write-ahead log.
 add_library(kv739_wal_test_support STATIC ${PROJECT_SOURCE_DIR}/tests/support/wal_model.cc)
