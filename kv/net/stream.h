@@ -46,8 +46,6 @@ class Stream {
   // Only of one without TLS.
   Socket TakeSocket() { return std::move(socket_); }
   void Close() { socket_.Close(); }
-  // Somebody else closes the socket.
-  void Release() { socket_.Release(); }
   // Says that nothing more comes from here.
   void EndWrites();
 
