@@ -138,7 +138,8 @@ absl::Status Survey::CheckAllRespond(const kv::RecoveryOrder& but_for) const {
   if (silent.empty()) return absl::OkStatus();
   return absl::UnavailableError(absl::StrCat(
       "no response from ", absl::StrJoin(silent, ", "),
-      ". Start each of these servers, or name it as lost in a new plan"));
+      ". Make each of these servers reachable from here, or name it as lost in "
+      "a new plan if it has stopped for good"));
 }
 
 absl::StatusOr<Survey> TakeSurvey(Environment* environment,

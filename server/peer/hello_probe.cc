@@ -89,8 +89,12 @@ class HelloProbe : public Poller::Watcher,
                     shake == Handshake::kWrites ? EPOLLOUT : EPOLLIN);
     if (shake != Handshake::kDone) return std::nullopt;
     step_ = Step::kReading;
-    if (Say(absl::StrCat(kClientMagic,
-                         EncodeFrame({FrameType::kHello, 0, ""})))) {
+    // Some paths drop only full packets. Only the first group counts.
+    v1::ClientHello hello;
+    hello.mutable_groups()->Resize(kMaxFirstPayload / 2, 0);
+    if (Say(absl::StrCat(
+            kClientMagic,
+            EncodeFrame({FrameType::kHello, 0, hello.SerializeAsString()})))) {
       return std::nullopt;
     }
     return absl::UnavailableError(std::strerror(errno));

@@ -216,6 +216,15 @@ class Health(Case):
             Network.configure(self.hosts[n].enter, f"rule delete {rule}")
         self.cluster.wait_until_ready()
 
+    def test_a_leader_that_gets_only_small_packets_hands_over(self):
+        self.start_all()
+        self.lead(0)
+        # This queue drops every packet that is larger than its burst.
+        queue = f"tc qdisc add dev {self.hosts[0].link} root tbf rate 10mbit burst 1000 limit 99999"
+        subprocess.check_call(queue.split())
+        wait_for("another leader", lambda: self.cluster.leaders().get(0) in (1, 2))
+        self.set(1, "key", "v" * 5000)
+
     def test_a_follower_without_new_connections_costs_only_itself(self):
         self.start_all()
         self.lead(0)

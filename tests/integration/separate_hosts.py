@@ -18,7 +18,8 @@ from host_network import Host, Site, address_of
 CLUSTER_FILE = "/etc/kv739/cluster.conf"
 SETTINGS = "/etc/kv739/kv739d.yaml"
 VARIABLES = "/etc/kv739/kv739d.env"
-SCRAPE = ("python3 -c 'import sys, ssl, urllib.request as u; print(u.build_opener(u.ProxyHandler({}),"
+SCRAPE = ("python3 -c 'import sys, ssl, urllib.request as u;"
+          " print(u.build_opener(u.ProxyHandler({}),"
           " u.HTTPSHandler(context=ssl.create_default_context(cafile=sys.argv[2] or None)))"
           ".open(u.Request(sys.argv[1], headers={\"Authorization\": \"Bearer \" + sys.argv[3]}))"
           ".read().decode())'")
@@ -250,7 +251,8 @@ class Rules(HostsCase):
         # By default, only the server's own host may stop and start it.
         db2.run("kv739 server stop db2:50051")
         self.refused("allow_remote_admin", "server", "start", "db2:50051")
-        self.assertRegex(site.kv739("status", may_fail=True).stdout, "db2:50051.*connection refused")
+        self.assertRegex(site.kv739("status", may_fail=True).stdout,
+                         "db2:50051.*connection refused")
         db2.run("kv739 server start db2:50051")
         # The supervisor outlasts a start that fails, and a start port that is in use.
         site.kv739("server", "stop", "db3:50051")

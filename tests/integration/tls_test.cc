@@ -114,11 +114,11 @@ TEST_F(TlsTest, ThreeUnfinishedHandshakesDelayTheNextMapFetch) {
   SilentServers silent(12);
   const auto start = std::chrono::steady_clock::now();
   // With a namespace, requests wait for the map. Five servers are asked for
-  // hellos, and the first of them for the map.
+  // hellos, and then others for the map.
   auto client = Client::Open(
       WithTls(silent.addresses(), certificates_.Of("admin")) + "&namespace=n");
   ASSERT_TRUE(client.ok()) << client.status();
-  for (int tries = 0; silent.Accept().size() < 8; ++tries) {
+  for (int tries = 0; silent.Accept().size() < 9; ++tries) {
     ASSERT_LT(tries, 600) << "no further server was asked";
     EXPECT_FALSE((*client)->Get("k", 100).ok());
   }

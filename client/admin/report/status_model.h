@@ -100,6 +100,9 @@ struct GroupView {
   uint64_t id = 0;
   std::string leader;         // address; empty when no server says it leads
   bool out_of_reach = false;  // from here, but it seems to have a leader
+  std::string LeaderText() const {
+    return !leader.empty() ? leader : out_of_reach ? "unknown" : "none";
+  }
   uint64_t term = 0;
   uint64_t commit = 0;
   uint64_t applied = 0;

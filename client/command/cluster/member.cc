@@ -129,7 +129,13 @@ int MemberList(Context& context) {
     const std::vector<GroupRole> places = PlacesOf(cluster.view, node);
     const bool spare = node.state() == v1::ACTIVE && places.empty();
     const bool left = node.state() == v1::LEFT;
-    table.Add({node.address(), id, state, alive ? "yes" : "no",
+    const bool heard = std::ranges::any_of(
+        cluster.view.servers,
+        [&](const auto& s) { return s.id == node.id() && s.heard; });
+    table.Add({node.address(), id, state,
+               alive   ? "yes"
+               : heard ? "to peers"
+                       : "no",
                spare ? "spare" : PlacesText(places), left ? "" : reason},
               !alive && !left     ? Color::kRed
               : state != "active" ? Color::kYellow

@@ -32,7 +32,7 @@ int RingOfKey(const Context& context, const ClusterAnswers& answers,
     const std::string leader = group == nullptr ? "" : group->leader;
     context.Show(
         absl::StrCat("slot ", slot, ", group ", range.group(), ", leader ",
-                     leader.empty() ? "none" : leader, "\n"),
+                     group == nullptr ? "none" : group->LeaderText(), "\n"),
         {{"key", ValueJson(key)},
          {"slot", slot},
          {"group", range.group()},
@@ -71,8 +71,7 @@ int Ring(Context& context, const std::optional<std::string>& key) {
     const double share = static_cast<double>(group.slots) / kv::kSlotCount;
     table.Add({absl::StrCat(group.id), absl::StrCat(group.slots),
                absl::StrFormat("%.1f %%", 100 * share),
-               absl::StrCat(ranges[group.id]),
-               group.leader.empty() ? "none" : group.leader});
+               absl::StrCat(ranges[group.id]), group.LeaderText()});
     json["groups"].push_back(
         {{"id", group.id},
          {"slots", group.slots},

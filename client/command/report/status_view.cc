@@ -90,8 +90,7 @@ std::string GroupsText(const ClusterView& view, bool use_color) {
                {"CAN LOSE", Align::kRight}});
   for (const GroupView& group : view.groups) {
     const bool led = !group.leader.empty();
-    const char* const none = group.out_of_reach ? "unknown" : "none";
-    table.Add({absl::StrCat(group.id), led ? group.leader : none,
+    table.Add({absl::StrCat(group.id), group.LeaderText(),
                absl::StrCat(group.term), absl::StrCat(group.commit),
                led ? absl::StrCat(group.log_entries) : "-",
                led ? Bytes(group.log_bytes) : "-", absl::StrCat(group.slots),
