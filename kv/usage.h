@@ -5,14 +5,12 @@
 #define KV739_KV_USAGE_H_
 
 #include <cstddef>
-#include <cstdint>
-#include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/status/statusor.h"
 #include "kv/cluster/namespaces.h"
 #include "kv/pending_writes.h"
 #include "kv/slots/slots.h"
@@ -25,29 +23,8 @@ struct PrefixUsage {
   Usage usage = {};
 };
 
-// Counts one view in steps. One caller at a time, on any thread.
-class UsageCount {
- public:
-  // `table` is that of the view. The prefixes are sorted, and no two overlap.
-  UsageCount(std::unique_ptr<View> view, raft::GroupId group,
-             std::shared_ptr<const SlotTable> table,
-             std::vector<PrefixUsage> prefixes);
-
-  // `work` is in seeks, keys and KiB. True: all keys are counted.
-  absl::StatusOr<bool> Step(uint64_t work);
-  const std::vector<PrefixUsage>& prefixes() const { return prefixes_; }
-
- private:
-  // Where the next key may be that counts, after one that does not.
-  std::string SkipFrom(uint32_t slot, absl::string_view key) const;
-
-  const std::unique_ptr<View> view_;
-  const raft::GroupId group_;
-  const std::shared_ptr<const SlotTable> table_;
-  std::vector<PrefixUsage> prefixes_;
-  std::vector<std::string> starts_;  // of their keys and pages, sorted
-  std::string next_;
-};
+// What one key adds to the usage. Without a size, the key does not exist.
+Usage UsageOf(absl::string_view key, std::optional<size_t> value_bytes);
 
 struct UsageChanges {
   // By the position of the prefix; a decrease wraps around.

@@ -1,11 +1,10 @@
 #include "kv/index/index_search.h"
 
-#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "absl/strings/match.h"
+#include "kv/survey/key_cursor.h"
 
 namespace kv739::kv {
 namespace {
@@ -13,38 +12,22 @@ namespace {
 // For each key that an entry may name; in seeks, keys and KiB.
 constexpr uint64_t kIndexSearchWork = 8;
 
-bool EndsIndexStep(size_t keys, uint64_t work, size_t max_keys) {
-  return keys >= max_keys || work >= kIndexSearchWork * max_keys;
-}
-
 }  // namespace
 
 absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
                                           const SortedPrefix& sorted,
                                           size_t max_keys) {
   FillIndex entry{sorted.prefix, sorted.since};
-  const std::unique_ptr<Cursor> at = view.NewCursor(
-      SlotBegin(group, 0), SlotBegin(group, kSlotCount), CacheUse::kLeave);
-  at->Seek(SlotBegin(group, sorted.fill->slot) +
-           std::max(sorted.fill->key, sorted.prefix));
-  for (uint64_t work = 0; at->Valid(); ++work) {
-    uint32_t slot = 0;
-    absl::string_view key;
-    if (!ParseDataKey(at->key(), &slot, &key)) return Damaged(group, "key");
-    if (EndsIndexStep(entry.keys.size(), work, max_keys)) {
-      entry.next = {static_cast<Slot>(slot), std::string(key)};
-      return entry;
-    }
-    work += at->value().size() / 1024;
-    if (absl::StartsWith(key, sorted.prefix)) {
-      entry.keys.emplace_back(key);
-      at->Next();
-    } else {
-      at->Seek(SlotBegin(group, key < sorted.prefix ? slot : slot + 1) +
-               sorted.prefix);
-    }
+  KeyRange rest{
+      group, std::vector(kSlotCount, true), {sorted.prefix}, *sorted.fill};
+  const uint64_t work = kIndexSearchWork * max_keys;
+  KeyCursor at(view, &rest, {work, work * 1024});
+  while (at.NextKey() && entry.keys.size() < max_keys) {
+    entry.keys.emplace_back(at.key());
   }
-  if (!at->status().ok()) return at->status();
+  const absl::StatusOr<bool> done = at.Finish();
+  if (!done.ok()) return done.status();
+  if (!*done) entry.next = rest.next;
   return entry;
 }
 
@@ -61,7 +44,7 @@ absl::StatusOr<SweepIndex> FindKeysToSweep(
   uint64_t work = 0;
   for (at->Seek(begin); at->Valid(); at->Next(), ++work) {
     const absl::string_view key = at->key().substr(kIndexKeyStart);
-    if (EndsIndexStep(entry.keys.size(), work, max_keys)) {
+    if (entry.keys.size() >= max_keys || work >= kIndexSearchWork * max_keys) {
       entry.next = std::string(key);
       return entry;
     }

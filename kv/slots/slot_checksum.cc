@@ -10,7 +10,25 @@
 
 namespace kv739::kv {
 
-absl::StatusOr<SlotCount> SlotChecksum::Follow(std::unique_ptr<View> view) {
+absl::StatusOr<std::optional<SlotCount>> SlotChecksum::Step(
+    absl::FunctionRef<std::unique_ptr<View>()> new_view, StepBudget budget) {
+  if (count_all_ == nullptr) {
+    const absl::Status status = Follow(new_view());
+    if (!status.ok()) return status;
+    if (count_all_ == nullptr) return count_;
+  }
+  const absl::StatusOr<std::optional<SlotSum>> sum = count_all_(budget);
+  if (sum.ok() && !*sum) return std::nullopt;
+  count_all_ = nullptr;
+  if (!sum.ok()) {
+    view_.reset();
+    return sum.status();
+  }
+  count_.sum = **sum;
+  return count_;
+}
+
+absl::Status SlotChecksum::Follow(std::shared_ptr<const View> view) {
   const absl::StatusOr<Meta> meta =
       ReadMeta(group_, view->Get(MetaKey(group_), &record_), record_);
   if (!meta.ok()) return meta.status();
@@ -25,46 +43,21 @@ absl::StatusOr<SlotCount> SlotChecksum::Follow(std::unique_ptr<View> view) {
   function_ = (*table)->function;
   // A state that was put in the place of the old one goes on from it too: it
   // has the records of changes.
-  const bool follows = view_ != nullptr && meta->applied.index >= applied_;
-  const absl::Status status =
-      follows ? CountChanges(*view) : CountAll(*view, move->slots);
-  if (!status.ok()) {
+  if (view_ == nullptr || meta->applied.index < count_.applied) {
+    KeyRange range{group_, std::vector(kSlotCount, false)};
+    for (const Slot slot : move->slots) range.slots[slot] = true;
+    count_all_ = SumKeys(view, std::move(range), SlotSum(),
+                         [](const KeyCursor& at, SlotSum* sum) {
+                           sum->Add(at.key(), at.value());
+                         });
+  } else if (absl::Status status = CountChanges(*view); !status.ok()) {
     view_.reset();
     return status;
   }
   view_ = std::move(view);
-  applied_ = meta->applied.index;
+  count_.applied = meta->applied.index;
+  count_.fenced = move->fenced;
   last_version_ = meta->last_version;
-  return SlotCount{applied_, move->fenced, sum_};
-}
-
-absl::Status SlotChecksum::CountAll(const View& view,
-                                    const std::vector<Slot>& slots) {
-  sum_ = SlotSum();
-  absl::Status read;
-  const auto add = [&](absl::string_view whole, absl::string_view record) {
-    uint32_t slot = 0;
-    absl::string_view key;
-    StoredValue value;
-    if (!ParseDataKey(whole, &slot, &key) ||
-        !DecodeValueRecord(whole, record, &value)) {
-      read = Damaged(group_, "value");
-      return false;
-    }
-    sum_.Add(key, value);
-    return true;
-  };
-  // Neighbours are read in one go.
-  for (size_t first = 0; first < slots.size();) {
-    size_t end = first + 1;
-    while (end < slots.size() && slots[end] == slots[end - 1] + 1) ++end;
-    absl::Status status =
-        view.Scan(SlotBegin(group_, slots[first]),
-                  SlotBegin(group_, uint32_t{slots[end - 1]} + 1), add);
-    if (!status.ok()) return status;
-    if (!read.ok()) return read;
-    first = end;
-  }
   return absl::OkStatus();
 }
 
@@ -95,9 +88,9 @@ absl::Status SlotChecksum::Count(const View& view, absl::string_view key,
       ReadValue(view, group_, data_key_, &record_);
   if (!value.ok()) return value.status();
   if (add) {
-    sum_.Add(key, *value);
+    count_.sum.Add(key, *value);
   } else {
-    sum_.Remove(key, *value);
+    count_.sum.Remove(key, *value);
   }
   return absl::OkStatus();
 }

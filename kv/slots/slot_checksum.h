@@ -11,15 +11,15 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "kv/base/types.h"
 #include "kv/slots/slot_sum.h"
-#include "kv/store/engine.h"
+#include "kv/survey/key_cursor.h"
 #include "raft/types.h"
 
 namespace kv739::kv {
@@ -36,14 +36,17 @@ class SlotChecksum {
   SlotChecksum(raft::GroupId group, uint64_t move)
       : group_(group), move_(move) {}
 
-  // Counts what `view` has, and keeps it until the next one. NOT_FOUND when it
-  // has no such group, or the group gives nothing away by this move.
-  absl::StatusOr<SlotCount> Follow(std::unique_ptr<View> view);
+  // Counts a new view, and keeps it until the next one. The first count takes
+  // several steps, of which only the first takes a view, and only the last has
+  // a result. NOT_FOUND when the view has no such group, or the group gives
+  // nothing away by this move.
+  absl::StatusOr<std::optional<SlotCount>> Step(
+      absl::FunctionRef<std::unique_ptr<View>()> new_view, StepBudget budget);
   // All keys were read; the rest is quick.
-  bool begun() const { return view_ != nullptr; }
+  bool begun() const { return view_ != nullptr && count_all_ == nullptr; }
 
  private:
-  absl::Status CountAll(const View& view, const std::vector<Slot>& slots);
+  absl::Status Follow(std::shared_ptr<const View> view);
   absl::Status CountChanges(const View& view);
   // Adds the key as `view` has it, or takes it away.
   absl::Status Count(const View& view, absl::string_view key, bool add);
@@ -51,10 +54,10 @@ class SlotChecksum {
   const raft::GroupId group_;
   const uint64_t move_;
   SlotFunction function_ = SlotFunction::kHash;
-  std::unique_ptr<View> view_;  // that `sum_` is of; null: of none
-  raft::Index applied_;
+  std::shared_ptr<const View> view_;  // that `count_` is of; null: of none
+  SteppedSum<SlotSum> count_all_;     // until all its keys are read
   Version last_version_ = 0;
-  SlotSum sum_;
+  SlotCount count_;
   std::string data_key_;  // kept for their memory
   std::string record_;
 };

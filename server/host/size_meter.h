@@ -1,8 +1,8 @@
-// Keeps the sizes of one loop's replicas up to date (kv/data_size.h). Only
-// replicas that have applied something are measured again, in rounds that share
-// one view of the store. A round is followed by a pause in proportion to its
-// cost, so measuring takes about 1 % of a core, and waits for the disk for at
-// most 10 % of the time.
+// Keeps the sizes of one loop's replicas up to date (kv/survey/data_size.h).
+// Only replicas that have applied something are measured again, in rounds that
+// share one view of the store. A round is followed by a pause in proportion to
+// its cost, so measuring takes about 1 % of a core, and waits for the disk for
+// at most 10 % of the time.
 //
 // Threads: the loop's owner. Rounds run on HostParts::size_background.
 #ifndef KV739_SERVER_HOST_SIZE_METER_H_
@@ -13,8 +13,8 @@
 #include <memory>
 #include <optional>
 
-#include "kv/data_size.h"
 #include "kv/state_machine.h"
+#include "kv/survey/data_size.h"
 #include "server/host/host.h"
 #include "server/replica/stats.h"
 

@@ -364,7 +364,7 @@ class RangeWorldTest : public WorldTest {
 };
 
 TEST_F(RangeWorldTest, SlotsMoveWhileAnIndexIsFilled) {
-  const Result result = RunWith({Fault::kShuttle}, 2);
+  const Result result = RunWith({Fault::kShuttle}, 3);
   EXPECT_GT(result.moving_fills, 0u);
   EXPECT_GT(result.swept, 0u);
 }

@@ -197,22 +197,6 @@ absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes) {
   return message;
 }
 
-// ---- replica ----
-
-std::optional<AuditDuty::Work> AuditDuty::Add(Work work) {
-  if (running_) {
-    waiting_ = std::move(work);
-    return std::nullopt;
-  }
-  running_ = true;
-  return work;
-}
-
-std::optional<AuditDuty::Work> AuditDuty::Finished() {
-  running_ = waiting_.has_value();
-  return std::exchange(waiting_, std::nullopt);
-}
-
 // ---- result ----
 
 std::vector<raft::NodeId> AuditResult::Convicted() const {

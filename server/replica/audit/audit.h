@@ -5,7 +5,7 @@
 // stops serving and is rebuilt from a snapshot.
 //
 //   leader    AuditLeader: when to begin, who has reported, what it means
-//   replica   AuditDuty: hashes one state at a time, the newest
+//   replica   hashes one state at a time, the newest
 //   between   AuditMessage, the payload of NodeMessage::Kind::kAudit
 //
 // Who is wrong where hashes differ? A store loses files and blocks and hands
@@ -111,28 +111,6 @@ using AuditMessage =
 // shares and verdicts without keys, and ignore all others: they get both forms.
 std::string EncodeAuditMessage(const AuditMessage& message);
 absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes);
-
-// ---- replica ----
-
-// The states that a replica has still to hash: one at a time, and of those that
-// wait only the newest, for each holds a view of the store. (A replica that
-// catches up meets old audit entries one after the other.)
-class AuditDuty {
- public:
-  struct Work {
-    raft::LogPosition at;
-    std::unique_ptr<kv::StateMachine::HashJob> job;
-  };
-  // Returns what is to be run now, if anything.
-  std::optional<Work> Add(Work work);
-  // The work that was to be run is done: what is next?
-  std::optional<Work> Finished();
-  bool running() const { return running_; }
-
- private:
-  bool running_ = false;
-  std::optional<Work> waiting_;
-};
 
 // ---- leader ----
 

@@ -8,6 +8,7 @@
 #include "kv/base/plural.h"
 #include "raft/planted.h"
 #include "server/log/logging.h"
+#include "server/replica/background_scan.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
@@ -29,9 +30,13 @@ class AuditTask final : public ReplicaTask {
       : context_(context),
         group_(context.group()),
         self_(context.options().self),
-        audits_(context.options().audit, group_, 0) {}
+        audits_(context.options().audit, group_, 0) {
+    // The leader leaves out a replica that reports much later than the others.
+    scan_.set_pace(BackgroundScan::Pace::kUrgent);
+  }
 
   void Tick() override {
+    scan_.Continue();
     const bool wanted = context_.snapshots().TakeAuditRequest();
     if (!core().IsLeader()) {
       // It may have been lost on its way; a leader that has it takes no notice.
@@ -67,9 +72,8 @@ class AuditTask final : public ReplicaTask {
     report_.reset();  // of an audit that is over
     if (core().IsLeader()) context_.snapshots().offers().OnAudit(core());
     const kv::StateMachine& machine = context_.machine();
-    if (auto work = duty_.Add({machine.applied(), machine.BeginHash()})) {
-      StartHash(*std::move(work));
-    }
+    unhashed_ = {machine.applied(), machine.BeginHash()};
+    scan_.Continue();
   }
 
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
@@ -88,8 +92,8 @@ class AuditTask final : public ReplicaTask {
 
   // A report that is sent again has time.
   bool Busy() const override {
-    return audits_.open() || duty_.running() || !waiters_.empty() ||
-           !next_waiters_.empty();
+    return audits_.open() || scan_.busy() || unhashed_.job != nullptr ||
+           !waiters_.empty() || !next_waiters_.empty();
   }
 
   void AddStats(ReplicaStats* stats) const override {
@@ -115,6 +119,8 @@ class AuditTask final : public ReplicaTask {
   }
 
  private:
+  using StateHash = kv::StateMachine::StateHash;
+
   const raft::Core& core() const { return context_.core(); }
   void Send(raft::NodeId to, const AuditMessage& message) {
     context_.Send(to, {NodeMessage::Kind::kAudit, EncodeAuditMessage(message)});
@@ -122,40 +128,21 @@ class AuditTask final : public ReplicaTask {
 
   // ---- every replica ----
 
-  void StartHash(AuditDuty::Work work) {
-    context_.Run(
-        TaskPort::Priority::kBackground,
-        HashStep(this, context_.options().audit.step_bytes, std::move(work)));
+  void StartHash() {
+    if (unhashed_.job == nullptr) return;
+    scan_.Read<StateHash>(
+        [job = std::move(unhashed_.job),
+         bytes = context_.options().audit.step_bytes](
+            BackgroundScan::Step) -> absl::StatusOr<std::optional<StateHash>> {
+          if (job->Step(bytes)) return std::nullopt;
+          return job->Run();
+        },
+        [this, at = unhashed_.at](const auto& hash) { Hashed(at, hash); });
   }
 
-  // A large state takes minutes. Flushes, snapshots, moves and the end of the
-  // process have their turn between the steps.
-  static TaskPort::Job HashStep(AuditTask* task, uint64_t bytes,
-                                AuditDuty::Work work) {
-    return [task, bytes, work = std::move(work)](const TaskPort& port) mutable {
-      if (work.job->Step(bytes)) {
-        return port.Run(TaskPort::Priority::kBackground,
-                        HashStep(task, bytes, std::move(work)));
-      }
-      auto hash = work.job->Run();
-      work.job.reset();  // its view holds on to old data
-      port.Post([task, at = work.at, hash = std::move(hash)] {
-        task->Hashed(at, hash);
-      });
-    };
-  }
-
-  void Hashed(raft::LogPosition at,
-              const absl::StatusOr<kv::StateMachine::StateHash>& hash) {
-    if (auto next = duty_.Finished()) {
-      StartHash(*std::move(next));
-    } else {
-      audits_.Hashed(context_.ticks());
-    }
+  void Hashed(raft::LogPosition at, const absl::StatusOr<StateHash>& hash) {
+    if (unhashed_.job == nullptr) audits_.Hashed(context_.ticks());
     AuditReport report = MakeAuditReport(group_, at, hash);
-    if (report.code == absl::StatusCode::kDataLoss) {
-      context_.OnDamage(report.error);
-    }
     reported_ = at;
     reported_keys_ = report.keys;
     if (core().IsLeader()) {
@@ -287,7 +274,13 @@ class AuditTask final : public ReplicaTask {
   const raft::GroupId group_;
   const raft::NodeId self_;
   AuditLeader audits_;
-  AuditDuty duty_;
+  // Only the newest state waits for its turn, because each holds a view.
+  struct {
+    raft::LogPosition at;
+    std::unique_ptr<kv::StateMachine::HashJob> job;
+  } unhashed_;
+  BackgroundScan scan_{context_, BackgroundScan::Role::kReplica,
+                       [this] { StartHash(); }};
   raft::LogPosition reported_;  // the state that was last reported
   uint64_t reported_keys_ = 0;
   uint64_t called_until_ = 0;  // an audit is due if it leads by then

@@ -64,7 +64,7 @@ class BackupTask final : public ReplicaTask {
     auto entry = kv::DecodeFields<kv::CountKeys>(result.old_value);
     if (!entry) return;
     cuts_.OnCountApplied(*entry);
-    counter_.OnApplied(*std::move(entry));
+    counter_.OnApplied(*entry);
   }
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
     if (const auto message = DecodeChecksumMessage(payload)) {

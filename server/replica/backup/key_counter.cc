@@ -14,60 +14,25 @@ constexpr size_t kMaxCounts = 4;  // each holds a view of the store
 constexpr uint64_t kForgetCountNanos = 60'000'000'000;
 // A replica that was counting and has not said so again has stopped.
 constexpr uint64_t kReplyValidNanos = 5'000'000'000;
-// While clients are busy there is one small step in each tick.
-constexpr uint64_t kSmallCountStep = 1 << 20;
-constexpr uint64_t kLargeCountStep = 16 << 20;
 
 }  // namespace
 
-void KeyCounter::OnApplied(kv::CountKeys entry) {
+void KeyCounter::OnApplied(const kv::CountKeys& entry) {
   const kv::StateMachine& machine = context_.machine();
   if (machine.slots() == nullptr ||
       !absl::c_linear_search(entry.replicas, context_.options().self)) {
     return;
   }
   if (counts_.size() >= kMaxCounts) counts_.erase(counts_.begin());
-  Count& count = counts_[machine.applied().index];
+  const auto [added, is_new] =
+      counts_.try_emplace(machine.applied().index, context_);
+  if (!is_new) return;
+  Count& count = added->second;
   count.at = machine.applied();
   count.result.serial = machine.last_version();
   count.asked_nanos = context_.turn().now_nanos;
-  count.idle = std::make_unique<kv::KeyCount>(
-      machine.NewView(), context_.group(), machine.slots(), std::move(entry));
-}
-
-bool KeyCounter::YieldsToClients(const Count& count) const {
-  return count.clients_busy || context_.turn().clients_busy;
-}
-
-void KeyCounter::StartStep(Count* count) {
-  context_.Run(TaskPort::Priority::kBackground,
-               [this, index = count->at.index, job = std::move(count->idle),
-                bytes = YieldsToClients(*count)
-                            ? kSmallCountStep
-                            : kLargeCountStep](const TaskPort& port) mutable {
-                 absl::StatusOr<bool> done = job->Step(bytes);
-                 port.Post([this, index, job = std::move(job),
-                            done = std::move(done)]() mutable {
-                   OnStep(index, std::move(job), done);
-                 });
-               });
-}
-
-void KeyCounter::OnStep(raft::Index index, std::unique_ptr<kv::KeyCount> job,
-                        const absl::StatusOr<bool>& done) {
-  if (absl::IsDataLoss(done.status())) {
-    context_.OnDamage(done.status().message());
-  }
-  const auto found = counts_.find(index);
-  if (found == counts_.end()) return;
-  Count& count = found->second;
-  if (!done.ok() || *done) {
-    count.result.state = done.ok() ? CountState::kDone : CountState::kFailed;
-    count.result.checksum = job->checksum();
-    return;
-  }
-  count.idle = std::move(job);
-  if (!YieldsToClients(count)) StartStep(&count);
+  count.unstarted = kv::SumChecksum(machine.NewView(), context_.group(),
+                                    machine.slots(), entry);
 }
 
 bool KeyCounter::busy() const {
@@ -83,9 +48,7 @@ void KeyCounter::Tick() {
   };
   std::erase_if(counts_, is_forgotten);
   std::erase_if(collected_, is_forgotten);
-  for (auto& [index, count] : counts_) {
-    if (count.idle != nullptr && count.wanted) StartStep(&count);
-  }
+  for (auto& [index, count] : counts_) count.scan.Continue();
 }
 
 void KeyCounter::OnMessage(raft::NodeId from, const ChecksumMessage& message) {
@@ -100,8 +63,17 @@ void KeyCounter::OnMessage(raft::NodeId from, const ChecksumMessage& message) {
   if (found == counts_.end() || found->second.at != message.at) return;
   Count& count = found->second;
   count.asked_nanos = now;
-  count.clients_busy = message.clients_busy;
-  if (!std::exchange(count.wanted, true)) StartStep(&count);
+  count.scan.set_pace(message.clients_busy ? BackgroundScan::Pace::kSlow
+                                           : BackgroundScan::Pace::kNormal);
+  if (count.unstarted) {
+    count.scan.Read<kv::StateChecksum>(
+        [sum = std::exchange(count.unstarted, nullptr)](
+            BackgroundScan::Step step) mutable { return sum(step.budget); },
+        [result = &count.result](const auto& sum) {
+          result->state = sum.ok() ? CountState::kDone : CountState::kFailed;
+          if (sum.ok()) result->checksum = *sum;
+        });
+  }
   Send(from, {.at = message.at, .reply = count.result});
 }
 

@@ -9,12 +9,11 @@
 
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <vector>
 
-#include "kv/key_count.h"
+#include "kv/survey/key_count.h"
+#include "server/replica/background_scan.h"
 #include "server/replica/backup/checksum_message.h"
-#include "server/replica/replica_task.h"
 
 namespace kv739::server {
 
@@ -23,7 +22,7 @@ class KeyCounter {
   explicit KeyCounter(TaskContext context) : context_(context) {}
 
   // No later entry is applied yet.
-  void OnApplied(kv::CountKeys entry);
+  void OnApplied(const kv::CountKeys& entry);
   void OnMessage(raft::NodeId from, const ChecksumMessage& message);
   void Tick();
   // Returns the recent reports of the replicas, and requests new ones.
@@ -33,14 +32,15 @@ class KeyCounter {
 
  private:
   struct Count {
+    explicit Count(TaskContext context)
+        : scan(context, BackgroundScan::Role::kReplica) {}
+
+    BackgroundScan scan;
     raft::LogPosition at;
     kv::ReplicaChecksum result;
-    std::unique_ptr<kv::KeyCount>
-        idle;  // null while a step runs, or at the end
-    uint64_t asked_nanos = 0;
     // It begins with the first question, so a replayed entry costs nothing.
-    bool wanted = false;
-    bool clients_busy = false;
+    kv::SteppedSum<kv::StateChecksum> unstarted;
+    uint64_t asked_nanos = 0;
   };
   struct Reply {
     kv::ReplicaChecksum result;
@@ -51,10 +51,6 @@ class KeyCounter {
     uint64_t asked_nanos = 0;
   };
 
-  bool YieldsToClients(const Count& count) const;
-  void StartStep(Count* count);
-  void OnStep(raft::Index index, std::unique_ptr<kv::KeyCount> job,
-              const absl::StatusOr<bool>& done);
   void Send(raft::NodeId to, const ChecksumMessage& message);
 
   TaskContext context_;

@@ -1,5 +1,6 @@
 #include "server/replica/collection/page_collector.h"
 
+#include <memory>
 #include <utility>
 
 #include "raft/planted.h"
@@ -14,8 +15,7 @@ constexpr size_t kMaxPageSearches = 16384;  // the sweep finds the others
 void PageCollector::Add(const std::string& start) {
   const std::shared_ptr<const kv::SlotTable> table = context_.machine().slots();
   if (table == nullptr || searches_.size() >= kMaxPageSearches) return;
-  searches_.push_back(
-      kv::PageSearch::OfCollection(context_.group(), table->function, start));
+  searches_.push_back(kv::PageSearch::OfCollection(table->function, start));
 }
 
 void PageCollector::Reset(bool leads) {
@@ -43,43 +43,32 @@ void PageCollector::Tick() {
   if (now >= next_sweep_nanos_ && version != swept_version_ && MayCollect()) {
     next_sweep_nanos_ = now + pause / 2;
     swept_version_ = version;
-    searches_.push_back(kv::PageSearch::OfGroup(context_.group()));
+    searches_.emplace_back();
   }
-  Step();
+  scan_.Continue();
 }
 
 void PageCollector::Step() {
-  if (in_step_ || searches_.empty()) return;
+  if (searches_.empty()) return;
   if (!MayCollect()) return Reset(leads_);
-  in_step_ = true;
-  context_.Run(
-      TaskPort::Priority::kBackground,
-      [this, group = context_.group(), table = context_.machine().slots(),
-       search = std::move(searches_.front())](const TaskPort& port) mutable {
-        auto found =
-            kv::FindUnusedPages(*port.NewView(), group, *table, &search);
-        port.Post([this, search = std::move(search), found = std::move(found)] {
-          OnFound(search, found);
-        });
-      });
+  auto search = std::make_shared<kv::PageSearch>(std::move(searches_.front()));
   searches_.pop_front();
-}
-
-void PageCollector::OnFound(kv::PageSearch rest,
-                            const absl::StatusOr<kv::CollectPages>& found) {
-  in_step_ = false;
-  if (absl::IsDataLoss(found.status())) {
-    context_.OnDamage(found.status().message());
-  }
-  if (!found.ok() || !MayCollect()) return Reset(leads_);
-  if (!rest.done()) searches_.push_back(std::move(rest));
-  if (found->keys.empty()) return;
-  in_step_ = true;
-  context_.Propose(*found, static_cast<uint32_t>(found->keys.size()),
-                   [this](const kv::Result& result) {
-                     in_step_ = false;
-                     result.ok() ? Step() : Reset(leads_);
-                   });
+  // Clients must not drop collections faster than their pages are deleted.
+  scan_.set_pace(!searches_.empty() || context_.turn().disk_low
+                     ? BackgroundScan::Pace::kUrgent
+                     : BackgroundScan::Pace::kNormal);
+  scan_.Read<kv::CollectPages>(
+      [search, group = context_.group(),
+       table = context_.machine().slots()](BackgroundScan::Step step) {
+        return kv::FindUnusedPages(*step.port.NewView(), group, *table,
+                                   search.get());
+      },
+      [this, search](const absl::StatusOr<kv::CollectPages>& found) {
+        if (!found.ok() || !MayCollect()) return Reset(leads_);
+        if (!search->done) searches_.push_back(std::move(*search));
+        if (found->keys.empty()) return;
+        scan_.Propose(*found, found->keys.size(), [this] { Reset(leads_); });
+      });
 }
 
 }  // namespace kv739::server

@@ -1,6 +1,5 @@
 // Deletes the pages of collections that are gone: at once where the leader saw
-// the root go, and otherwise in a sweep of the whole group. A step is a search
-// in the background, and then at most one entry. Not thread-safe.
+// the root go, and otherwise in a sweep of the whole group. Not thread-safe.
 #ifndef KV739_SERVER_REPLICA_COLLECTION_PAGE_COLLECTOR_H_
 #define KV739_SERVER_REPLICA_COLLECTION_PAGE_COLLECTOR_H_
 
@@ -8,8 +7,8 @@
 #include <deque>
 #include <string>
 
-#include "kv/page_search.h"
-#include "server/replica/replica_task.h"
+#include "kv/survey/page_search.h"
+#include "server/replica/background_scan.h"
 
 namespace kv739::server {
 
@@ -28,12 +27,11 @@ class PageCollector {
   // A restore writes pages before their roots.
   bool MayCollect() const;
   void Step();
-  void OnFound(kv::PageSearch rest,
-               const absl::StatusOr<kv::CollectPages>& found);
 
   TaskContext context_;
   bool leads_ = false;
-  bool in_step_ = false;
+  BackgroundScan scan_{context_, BackgroundScan::Role::kLeader,
+                       [this] { Step(); }};
   std::deque<kv::PageSearch> searches_;
   uint64_t next_sweep_nanos_ = 0;
   kv::Version swept_version_ = 0;  // the group's last one at that time

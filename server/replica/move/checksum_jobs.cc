@@ -1,48 +1,61 @@
 #include "server/replica/move/checksum_jobs.h"
 
-#include <iterator>
-#include <utility>
+#include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
 
+const kv::SlotExport* ChecksumJobs::FindExport(uint64_t move) const {
+  const kv::SlotTable* const table = context_.machine().slots().get();
+  return table == nullptr ? nullptr : table->FindExport(move);
+}
+
 void ChecksumJobs::Ask(raft::NodeId from, const ChecksumPull& pull) {
-  moves_[pull.move].asked = Question{from, pull};
-}
-
-std::vector<ChecksumJobs::Work> ChecksumJobs::Begin(
-    const kv::SlotTable* table) {
-  std::vector<Work> work;
-  for (auto it = moves_.begin(); it != moves_.end();) {
-    const kv::SlotExport* const given =
-        table == nullptr ? nullptr : table->FindExport(it->first);
-    if (given == nullptr) {
-      const bool early = it->second.checksum == nullptr && !it->second.away &&
-                         moves_.size() <= kMaxMovesKept;
-      it = early ? std::next(it) : moves_.erase(it);
-      continue;
-    }
-    Move& move = it->second;
-    ++it;
-    if (move.away || !move.asked || (move.asked->pull.fenced && !given->fenced))
-      continue;
-    const Question asked = *std::exchange(move.asked, std::nullopt);
-    if (move.checksum == nullptr) {
-      move.checksum = std::make_unique<kv::SlotChecksum>(asked.pull.source,
-                                                         asked.pull.move);
-    }
-    const bool at_once = given->fenced && move.checksum->begun();
-    move.away = true;
-    work.push_back({asked.from, asked.pull, std::move(move.checksum), at_once});
+  Move* const move = &moves_[pull.move];
+  move->asked = Question{from, pull};
+  if (!move->scan) {
+    move->scan.emplace(context_, BackgroundScan::Role::kReplica,
+                       [this, move] { Start(move); });
   }
-  return work;
+  Continue();
 }
 
-void ChecksumJobs::Return(uint64_t move,
-                          std::unique_ptr<kv::SlotChecksum> checksum) {
-  const auto it = moves_.find(move);
-  if (it == moves_.end()) return;
-  it->second.checksum = std::move(checksum);
-  it->second.away = false;
+void ChecksumJobs::Continue() {
+  // With more, the oldest requests for unknown moves are dropped.
+  constexpr size_t kMaxMovesKept = 16;
+  std::erase_if(moves_, [this](const auto& move) {
+    return FindExport(move.first) == nullptr &&
+           (move.second.checksum != nullptr || moves_.size() > kMaxMovesKept);
+  });
+  for (auto& [id, move] : moves_) move.scan->Continue();
+}
+
+void ChecksumJobs::Start(Move* move) {
+  // The state may be about to be replaced. The destination retries.
+  if (!move->asked || context_.snapshots().applying_stopped()) return;
+  const auto [from, pull] = *move->asked;
+  const kv::SlotExport* const given = FindExport(pull.move);
+  if (given == nullptr || (pull.fenced && !given->fenced)) return;
+  move->asked.reset();
+  if (move->checksum == nullptr) {
+    move->checksum = std::make_shared<kv::SlotChecksum>(pull.source, pull.move);
+  }
+  // The destination asks more members if this one is slow.
+  move->scan->set_pace(given->fenced && move->checksum->begun()
+                           ? BackgroundScan::Pace::kInline
+                           : BackgroundScan::Pace::kUrgent);
+  move->scan->Read<kv::SlotCount>(
+      [checksum = move->checksum, to = from,
+       pull = pull](BackgroundScan::Step step) {
+        auto count =
+            checksum->Step([&] { return step.port.NewView(); }, step.budget);
+        if (count.ok() && *count) {  // sent from here, because a fence may wait
+          const ChecksumPush push{pull.destination, pull.move, **count};
+          step.port.Send(to,
+                         {NodeMessage::Kind::kSlots, EncodeSlotMessage(push)});
+        }
+        return count;
+      },
+      [](const auto& /*count*/) {});
 }
 
 }  // namespace kv739::server

@@ -2,55 +2,46 @@
 // member of the group says what the slots hold, so that nobody has to believe
 // the one that the keys came from.
 //
-// A checksum is owned by its job or by this class, without a lock. Threads: the
-// replica's.
+// Threads: the replica's. During a step, only its job uses the checksum.
 #ifndef KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_
 #define KV739_SERVER_REPLICA_MOVE_CHECKSUM_JOBS_H_
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
-#include <vector>
 
 #include "kv/slots/slot_checksum.h"
-#include "kv/slots/slots.h"
-#include "raft/types.h"
+#include "server/replica/background_scan.h"
 #include "server/replica/move/slot_message.h"
 
 namespace kv739::server {
 
 class ChecksumJobs {
  public:
-  struct Work {
-    raft::NodeId to;
-    ChecksumPull pull;
-    std::unique_ptr<kv::SlotChecksum> checksum;
-    bool at_once = false;  // clients wait for it, and there is little to read
-  };
+  explicit ChecksumJobs(TaskContext context) : context_(context) {}
 
-  // Of several questions about a move the newest one is answered.
+  // Of several questions about a move the newest one is answered. One that
+  // arrives before the move's BeginExport is applied waits for it.
   void Ask(raft::NodeId from, const ChecksumPull& pull);
-  // What can be counted now. Forgets moves that `table` no longer has. A
-  // request that arrives before the move's BeginExport is applied waits for it.
-  std::vector<Work> Begin(const kv::SlotTable* table);
-  // From whoever has counted.
-  void Return(uint64_t move, std::unique_ptr<kv::SlotChecksum> checksum);
+  // Counts what can be counted now, and forgets the moves that have ended.
+  void Continue();
 
  private:
-  // With more, the oldest requests for unknown moves are dropped.
-  static constexpr size_t kMaxMovesKept = 16;
-
   struct Question {
     raft::NodeId from;
     ChecksumPull pull;
   };
   struct Move {
-    std::unique_ptr<kv::SlotChecksum> checksum;
-    bool away = false;  // somebody counts
+    std::shared_ptr<kv::SlotChecksum> checksum;
     std::optional<Question> asked;
+    std::optional<BackgroundScan> scan;
   };
+
+  const kv::SlotExport* FindExport(uint64_t move) const;
+  void Start(Move* move);
+
+  TaskContext context_;
   std::map<uint64_t, Move> moves_;
 };
 

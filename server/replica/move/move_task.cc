@@ -27,9 +27,11 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   explicit MoveTask(TaskContext context)
       : context_(context),
         group_(context.group()),
-        mover_(context.options().mover, group_) {}
+        mover_(context.options().mover, group_),
+        checksum_jobs_(context) {}
 
   void Tick() override {
+    checksum_jobs_.Continue();
     if (mover_.busy()) Wake();
     if (!leads() || context_.ticks() < next_partner_check_) return;
     next_partner_check_ = context_.ticks() + kPartnerCheckTicks;
@@ -78,7 +80,7 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   }
 
   void OnApplied(const kv::ApplyResult& result) override {
-    StartChecksums();
+    checksum_jobs_.Continue();
     if (!leads()) return;
     Wake();
     const bool refused = result.code == kv::ApplyCode::kRefused;
@@ -250,9 +252,7 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   }
 
   void On(raft::NodeId from, const ChecksumPull& pull) {
-    if (vacant()) return;
-    checksum_jobs_.Ask(from, pull);
-    StartChecksums();
+    if (!vacant()) checksum_jobs_.Ask(from, pull);
   }
 
   void On(raft::NodeId from, const SlotPull& pull) {
@@ -292,31 +292,6 @@ class MoveTask final : public ReplicaTask, public WriteGate {
         push.page = std::move(page);
       port.Send(to, ToNodeMessage(std::move(push)));
     });
-  }
-
-  // Counts the slots that move away, for the destinations that have asked.
-  void StartChecksums() {
-    // The state may be about to be replaced. The destination retries.
-    if (context_.snapshots().applying_stopped()) return;
-    for (ChecksumJobs::Work& begun : checksum_jobs_.Begin(table())) {
-      const Priority priority =
-          begun.at_once ? Priority::kUrgent : Priority::kBackground;
-      context_.Run(priority, [this, work = std::move(begun)](
-                                 const TaskPort& port) mutable {
-        const auto count = work.checksum->Follow(port.NewView());
-        if (count.ok()) {
-          port.Send(work.to,
-                    ToNodeMessage(ChecksumPush{work.pull.destination,
-                                               work.pull.move, *count}));
-        }
-        port.Post(
-            [this, work = std::move(work), status = count.status()]() mutable {
-              if (absl::IsDataLoss(status)) context_.OnDamage(status.message());
-              checksum_jobs_.Return(work.pull.move, std::move(work.checksum));
-              StartChecksums();
-            });
-      });
-    }
   }
 
   TaskContext context_;

@@ -5,14 +5,9 @@
 #include <utility>
 
 #include "kv/request/request_keys.h"
+#include "kv/survey/key_count.h"
 
 namespace kv739::server {
-namespace {
-
-// While clients are busy there is one step in each tick.
-constexpr uint64_t kUsageStepWork = 4096;
-
-}  // namespace
 
 UsageAccount* GroupUsage::FindAccount(absl::string_view prefix) {
   UsageAccount* const found = kv::FindByPrefix(accounts_, prefix);
@@ -66,52 +61,32 @@ void GroupUsage::FollowSlots() {
 void GroupUsage::Tick() {
   Update();
   if (table_ == nullptr) return;
-  if (!counting_ && count_wanted_) StartCount();
-  if (idle_count_ != nullptr) StartStep();
+  if (!scan_.busy() && count_wanted_) StartCount();
+  scan_.Continue();
 }
 
 void GroupUsage::StartCount() {
   count_wanted_ = false;
-  std::vector<kv::PrefixUsage> prefixes;
+  std::vector<std::string> prefixes;
   for (UsageAccount& account : accounts_) {
     if (!account.needs_count()) continue;
     account.BeginCount();
-    prefixes.push_back({account.prefix});
+    prefixes.push_back(account.prefix);
   }
   if (prefixes.empty()) return;
-  counting_ = true;
-  idle_count_ = std::make_unique<kv::UsageCount>(context_.machine().NewView(),
-                                                 context_.group(), table_,
-                                                 std::move(prefixes));
+  auto sum = kv::SumUsage(context_.machine().NewView(), context_.group(),
+                          *table_, prefixes);
+  scan_.Read<std::vector<kv::PrefixUsage>>(
+      [sum = std::move(sum)](BackgroundScan::Step step) mutable {
+        return sum(step.budget);
+      },
+      [this](const auto& sums) { OnCounted(sums); });
 }
 
-void GroupUsage::StartStep() {
-  context_.Run(TaskPort::Priority::kBackground,
-               [weak = weak_from_this(),
-                count = std::move(idle_count_)](const TaskPort& port) mutable {
-                 absl::StatusOr<bool> done = count->Step(kUsageStepWork);
-                 port.Post([weak, count = std::move(count),
-                            done = std::move(done)]() mutable {
-                   if (const auto self = weak.lock())
-                     self->OnStep(std::move(count), done);
-                 });
-               });
-}
-
-void GroupUsage::OnStep(Count count, const absl::StatusOr<bool>& done) {
-  if (done.ok() && !*done) {
-    idle_count_ = std::move(count);
-    if (!context_.turn().clients_busy) StartStep();
-    return;
-  }
-  counting_ = false;
-  if (!done.ok()) {
-    RequestCountOfAll();
-    if (absl::IsDataLoss(done.status()))
-      context_.OnDamage(done.status().message());
-    return;
-  }
-  for (const kv::PrefixUsage& found : count->prefixes()) {
+void GroupUsage::OnCounted(
+    const absl::StatusOr<std::vector<kv::PrefixUsage>>& sums) {
+  if (!sums.ok()) return RequestCountOfAll();
+  for (const kv::PrefixUsage& found : *sums) {
     if (UsageAccount* account = FindAccount(found.prefix))
       account->EndCount(found.usage);
   }

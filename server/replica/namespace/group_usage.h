@@ -10,12 +10,12 @@
 #include <vector>
 
 #include "kv/usage.h"
+#include "server/replica/background_scan.h"
 #include "server/replica/namespace/usage_account.h"
-#include "server/replica/replica_task.h"
 
 namespace kv739::server {
 
-class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
+class GroupUsage {
  public:
   explicit GroupUsage(TaskContext context) : context_(context) {}
 
@@ -23,7 +23,7 @@ class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
   // Takes in what was applied. True: a report is urgent.
   bool Update();
   void Tick();
-  bool counting() const { return counting_ || count_wanted_; }
+  bool counting() const { return scan_.busy() || count_wanted_; }
 
   std::vector<UsageReport::Item> Report();
   void OnReply(const UsageReply& reply);
@@ -33,14 +33,11 @@ class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
   bool TakeDemand() { return std::exchange(demand_, false); }
 
  private:
-  using Count = std::unique_ptr<kv::UsageCount>;
-
   UsageAccount* FindAccount(absl::string_view prefix);
   void FollowSlots();
   void RequestCountOfAll();
   void StartCount();
-  void StartStep();
-  void OnStep(Count count, const absl::StatusOr<bool>& done);
+  void OnCounted(const absl::StatusOr<std::vector<kv::PrefixUsage>>& sums);
 
   TaskContext context_;
   std::vector<UsageAccount> accounts_;  // as the map's namespaces
@@ -49,8 +46,7 @@ class GroupUsage : public std::enable_shared_from_this<GroupUsage> {
   std::shared_ptr<const kv::SlotTable> table_;
   bool moving_ = false;
   bool count_wanted_ = false;
-  bool counting_ = false;
-  Count idle_count_;  // between its steps
+  BackgroundScan scan_{context_, BackgroundScan::Role::kReplica};
   bool urgent_ = false;
   bool demand_ = false;
   uint64_t writes_ = 0;  // that were admitted

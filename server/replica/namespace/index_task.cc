@@ -7,22 +7,22 @@
 #include <vector>
 
 #include "kv/index/index_search.h"
+#include "server/replica/background_scan.h"
 
 namespace kv739::server {
 namespace {
 
-// One step at a time: a search in the background, then one entry.
 class IndexTask final : public ReplicaTask {
  public:
   explicit IndexTask(TaskContext context) : context_(context) {}
 
-  void Tick() override { StartStep(); }
-  void Advance() override { StartStep(); }
+  void Tick() override { scan_.Continue(); }
+  void Advance() override { scan_.Continue(); }
   void OnRoleChanged(bool /*leads*/) override { checked_epoch_ = 0; }
-  void Stop() override { stopped_ = true; }
+  void Stop() override { scan_.Stop(); }
   bool Busy() const override {
     return context_.core().IsLeader() &&
-           (in_step_ || NextToFill() != nullptr || MaySweep());
+           (scan_.busy() || NextToFill() != nullptr || MaySweep());
   }
 
  private:
@@ -40,24 +40,25 @@ class IndexTask final : public ReplicaTask {
     return table != nullptr && table->exports.empty();
   }
 
-  void StartStep() {
-    if (in_step_ || stopped_ || !context_.ready()) return;
+  void Step() {
     if (std::optional<kv::SetSortedPrefixes> wanted = ChangeOfPrefixes()) {
-      return Propose(*std::move(wanted), 1);
+      return scan_.Propose(*std::move(wanted), 1);
     }
     const raft::GroupId group = context_.group();
     const size_t keys = context_.options().index_step_keys;
     if (const kv::SortedPrefix* sorted = NextToFill();
         sorted != nullptr && !context_.turn().disk_low) {
-      Search([group, keys, sorted = *sorted](const kv::View& view) {
-        return kv::FindKeysToIndex(view, group, sorted, keys);
-      });
+      Search<kv::FillIndex>(
+          [group, keys, sorted = *sorted](const kv::View& view) {
+            return kv::FindKeysToIndex(view, group, sorted, keys);
+          });
     } else if (MaySweep()) {
-      Search([group, keys, table = context_.machine().slots(),
-              sweep = state().sweeps,
-              from = *state().sweep_from](const kv::View& view) {
-        return kv::FindKeysToSweep(view, group, *table, sweep, from, keys);
-      });
+      Search<kv::SweepIndex>(
+          [group, keys, table = context_.machine().slots(),
+           sweep = state().sweeps,
+           from = *state().sweep_from](const kv::View& view) {
+            return kv::FindKeysToSweep(view, group, *table, sweep, from, keys);
+          });
     }
   }
 
@@ -78,40 +79,20 @@ class IndexTask final : public ReplicaTask {
     return std::nullopt;
   }
 
-  template <typename Find>
-  void Search(Find find) {
-    in_step_ = true;
-    context_.Run(TaskPort::Priority::kBackground,
-                 [this, find = std::move(find)](const TaskPort& port) {
-                   port.Post([this, entry = find(*port.NewView())]() mutable {
-                     OnFound(std::move(entry));
-                   });
-                 });
-  }
-
-  template <typename Entry>
-  void OnFound(absl::StatusOr<Entry> entry) {
-    in_step_ = false;
-    if (absl::IsDataLoss(entry.status())) {
-      context_.OnDamage(entry.status().message());
-    }
-    if (!entry.ok() || stopped_ || !context_.ready()) return;
-    const auto weight = static_cast<uint32_t>(entry->keys.size() + 1);
-    Propose(*std::move(entry), weight);
-  }
-
-  // While clients are busy there is one step in each tick.
-  void Propose(const kv::Control& entry, uint32_t weight) {
-    in_step_ = true;
-    context_.Propose(entry, weight, [this](const kv::Result& result) {
-      in_step_ = false;
-      if (result.ok() && !context_.turn().clients_busy) StartStep();
-    });
+  template <typename Entry, typename Find>
+  void Search(const Find& find) {
+    scan_.Read<Entry>(
+        [find](BackgroundScan::Step step) {
+          return find(*step.port.NewView());
+        },
+        [this](const auto& entry) {
+          if (entry.ok()) scan_.Propose(*entry, entry->keys.size() + 1);
+        });
   }
 
   TaskContext context_;
-  bool in_step_ = false;
-  bool stopped_ = false;
+  BackgroundScan scan_{context_, BackgroundScan::Role::kLeader,
+                       [this] { Step(); }};
   uint64_t checked_epoch_ = 0;  // of a map that the state agrees with
 };
 

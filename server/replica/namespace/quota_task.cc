@@ -102,7 +102,7 @@ class QuotaTask final : public ReplicaTask, public WriteGate {
     if (map->namespaces.empty()) End();
     map_ = std::move(map);
     if (map_->namespaces.empty()) return;
-    if (usage_ == nullptr) usage_ = std::make_shared<GroupUsage>(context_);
+    if (usage_ == nullptr) usage_ = std::make_unique<GroupUsage>(context_);
     usage_->SetMap(*map_);
     context_.writes().AddGate(this);
     Poll(true);
@@ -158,7 +158,7 @@ class QuotaTask final : public ReplicaTask, public WriteGate {
   TaskContext context_;
   bool leads_ = false;
   MapHolder::Map map_;
-  std::shared_ptr<GroupUsage> usage_;  // of a leader, if there are namespaces
+  std::unique_ptr<GroupUsage> usage_;  // of a leader, if there are namespaces
   std::optional<UsageLedger> ledger_;  // the same, in group 0
   uint64_t marked_nanos_ = 0;
 

@@ -4,7 +4,7 @@ kv739_tests(kv_tests PREFIX kv_
     session_table_test.cc replay_test.cc snapshot_test.cc session_check_test.cc session_owner_test.cc
     snapshot_content_test.cc directory_groups_test.cc slots_test.cc slot_move_test.cc
     backup_state_test.cc data_model_replay_test.cc transaction_rules_test.cc watch_start_test.cc
-    value_type_test.cc apply_memory_test.cc watch_pages_test.cc joined_hash_test.cc
+    value_type_test.cc apply_memory_test.cc survey_test.cc watch_pages_test.cc joined_hash_test.cc
   SECOND session_table_test.cc snapshot_content_test.cc directory_groups_test.cc
   APART joined_hash_test.cc
   OPTIMIZED scan_test.cc directory_test.cc

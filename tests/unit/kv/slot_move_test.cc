@@ -255,12 +255,16 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
     if (tally_ == nullptr) {
       tally_ = std::make_unique<SlotChecksum>(from->id(), move);
     }
-    const auto count = tally_->Follow(from->engine().NewView());
-    EXPECT_TRUE(count.ok()) << count.status();
-    const auto anew =
-        SlotChecksum(from->id(), move).Follow(from->engine().NewView());
-    EXPECT_EQ(*count, *anew);
-    return count->sum;
+    const auto finish = [from](SlotChecksum* checksum, StepBudget budget) {
+      const auto new_view = [from] { return from->engine().NewView(); };
+      std::optional<SlotCount> count;
+      while (!count) count = checksum->Step(new_view, budget).value();
+      return *count;
+    };
+    const SlotCount count = finish(tally_.get(), {.keys = 3});
+    SlotChecksum anew(from->id(), move);
+    EXPECT_EQ(count, finish(&anew, {}));
+    return count.sum;
   }
 
   void BeginMove() {

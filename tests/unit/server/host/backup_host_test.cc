@@ -24,6 +24,7 @@
 #include "kv/format/records.h"
 #include "kv/request/backup_status.h"
 #include "kv/request/transaction.h"
+#include "server/replica/backup/checksum_message.h"
 #include "server/replica/backup/pause_budget.h"
 #include "tests/support/host_cluster.h"
 #include "tests/support/memory_storage.h"
@@ -675,6 +676,40 @@ TEST_F(BackupHostTest, PauseHoldsWritesServesReadsAndEndsByItself) {
   EXPECT_EQ(site.StatsOf(1).backup.broken_pauses, 1u);
   EXPECT_GT(site.Ask(1, kv::CutRound{Round::kPause, 6, 100}).retry_after_ms,
             0u);
+}
+
+TEST(BackgroundScanTest, ACountMakesOneStepInEachTickWhileClientsAreBusy) {
+  BackupSite site(77, /*groups=*/1);
+  site.Fill("k", 8, std::string(600'000, 'v'));  // two in each small step
+  const raft::GroupId group(0);
+  const int leader = site.hosts.ElectLeader(group);
+  bool done = false;
+  site.hosts.SetArrivalHook([&](const NodeMessage& message) {
+    if (message.kind != NodeMessage::Kind::kBackup) return true;
+    done = DecodeChecksumMessage(message.payload)->reply->state ==
+           kv::ReplicaChecksum::State::kDone;
+    return true;
+  });
+  for (const bool clients_busy : {false, true}) {
+    const kv::CutRound round{.round = kv::CutRound::Round::kAlone,
+                             .id = site.Random(),
+                             .checksum = {{.all_replicas = true}}};
+    const ChecksumMessage question{site.Ask(0, round).cut->counted_at,
+                                   clients_busy};
+    site.hosts.Tick(10);
+    const auto is_done = [&] {
+      site.hosts.host((leader + 1) % 5)
+          ->OnNodeMessage(site.hosts.map().nodes[leader].id,
+                          {NodeMessage::Kind::kBackup,
+                           EncodeChecksumMessage(group, question)});
+      site.hosts.Settle();
+      return done;
+    };
+    ASSERT_FALSE(is_done()) << "the first question starts it";
+    int ticks = 0;
+    for (; !is_done() && ticks < 100; ++ticks) site.hosts.Tick();
+    EXPECT_EQ(ticks, clients_busy ? 3 : 0);
+  }
 }
 
 TEST(PauseBudgetTest, KeepsPausesToTheirShare) {

@@ -3,9 +3,11 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
+#include <variant>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -93,6 +95,26 @@ TEST_F(HostAuditTest, EqualReplicasAreClean) {
   }
   EXPECT_EQ(Stats(leader).audits, 1u);
   EXPECT_EQ(Stats(leader).audit_mismatches, 0u);
+}
+
+// A replica that is behind by many audits hashes the first, because nothing
+// waits then, and the last.
+TEST_F(HostAuditTest, OfTheStatesThatWaitOnlyTheNewestIsHashed) {
+  const int slow = (leader + 1) % 5;
+  cluster.StallBackground(slow, true);
+  const raft::Index first = Check(leader, 150).value().at.index;
+  ASSERT_TRUE(Check(leader, 150).ok());
+  const raft::Index last = Check(leader, 150).value().at.index;
+  std::set<raft::Index> reported;
+  cluster.SetArrivalHook([&](const NodeMessage& message) {
+    if (message.kind != NodeMessage::Kind::kAudit) return true;
+    const AuditMessage decoded = DecodeAuditMessage(message.payload).value();
+    reported.insert(std::get<AuditReport>(decoded).at.index);
+    return true;
+  });
+  cluster.StallBackground(slow, false);
+  cluster.Settle();
+  EXPECT_EQ(reported, (std::set{first, last}));
 }
 
 TEST_F(HostAuditTest, ADamagedFollowerIsFoundAndRebuilt) {

@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/data_size.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/store/space_ledger.h"
+#include "kv/survey/data_size.h"
 #include "server/log/slow_log.h"
 #include "server/membership/room_reports.h"
 #include "tests/support/host_cluster.h"

@@ -252,6 +252,30 @@ class SlotsHostTest : public ::testing::Test {
   int appended_ = 0;
 };
 
+TEST_F(SlotsHostTest, AChecksumRequestWaitsForTheMoveToBegin) {
+  Start();
+  int counts = 0;
+  cluster_->SetArrivalHook([&](const NodeMessage& message) {
+    if (message.kind != NodeMessage::Kind::kSlots) return true;
+    const SlotMessage decoded = DecodeSlotMessage(message.payload).value();
+    if (std::holds_alternative<ChecksumPush>(decoded)) ++counts;
+    return !std::holds_alternative<ChecksumPull>(decoded);
+  });
+  const int leader = cluster_->ElectLeader(kSource);
+  const int late = (leader + 1) % 5;
+  cluster_->Isolate(late, true);
+  Move(kDestination);
+  const ChecksumPull pull{kSource, cluster_->newest_map()->moves.at(0).id,
+                          kDestination};
+  cluster_->host(late)->OnNodeMessage(
+      cluster_->map().nodes[leader].id,
+      {NodeMessage::Kind::kSlots, EncodeSlotMessage(pull)});
+  cluster_->Tick(3);
+  cluster_->Isolate(late, false);
+  cluster_->Tick(50);
+  EXPECT_EQ(counts, 1);
+}
+
 TEST_F(SlotsHostTest, SlotsMoveWhileClientsWrite) {
   Start();
   const uint64_t slots = StatsOfLeader(kDestination).slots;

@@ -643,29 +643,25 @@ class AuditedMachine {
       ASSERT_TRUE(machine_->Apply(rest.subspan(0, batch.count), &results).ok());
       rest.remove_prefix(batch.count);
       if (batch.task != &kAuditTask) continue;
-      if (auto work = duty_.Add({machine_->applied(), machine_->BeginHash()})) {
-        under_way_ = std::move(work);
-      }
+      jobs_.emplace_back(machine_->applied(), machine_->BeginHash());
     }
   }
   // The background thread comes to it only now.
   std::vector<AuditReport> Run() {
     std::vector<AuditReport> reports;
-    while (under_way_) {
-      reports.push_back(
-          MakeAuditReport(kGroup, under_way_->at, under_way_->job->Run()));
-      under_way_ = duty_.Finished();
+    for (const auto& [at, job] : std::exchange(jobs_, {})) {
+      reports.push_back(MakeAuditReport(kGroup, at, job->Run()));
     }
     return reports;
   }
-  AuditDuty& duty() { return duty_; }
   kv::StateMachine& machine() { return *machine_; }
 
  private:
   std::unique_ptr<kv::MemoryEngine> engine_;
   std::unique_ptr<kv::StateMachine> machine_;
-  AuditDuty duty_;
-  std::optional<AuditDuty::Work> under_way_;
+  std::vector<
+      std::pair<raft::LogPosition, std::unique_ptr<kv::StateMachine::HashJob>>>
+      jobs_;
 };
 
 std::vector<raft::Entry> Writes(uint64_t first, uint64_t last, uint64_t audit) {
@@ -709,25 +705,6 @@ TEST(AuditHashTest, AnotherValueIsAnotherHash) {
   c.Run();
   c.Apply({Audit(21)}, 1);
   EXPECT_NE(a.Run()[0].hash, c.Run()[0].hash);
-}
-
-// A replica that catches up over many audits hashes the first, because nobody
-// waits then, and the last.
-TEST(AuditHashTest, OfThoseThatWaitOnlyTheNewestIsHashed) {
-  AuditedMachine replica;
-  std::vector<raft::Entry> entries;
-  for (uint64_t i = 2; i <= 21; ++i) {
-    entries.push_back(i % 5 == 0 ? Audit(i) : Put(i, "k", std::to_string(i)));
-  }
-  replica.Apply(entries, 100);
-  EXPECT_TRUE(replica.duty().running());
-  const auto reports = replica.Run();
-  ASSERT_EQ(reports.size(), 2u);
-  EXPECT_EQ(reports[0].at.index, Index(5));
-  EXPECT_EQ(reports[1].at.index, Index(20));
-  EXPECT_FALSE(replica.duty().running());
-  replica.Apply({Audit(22)}, 1);
-  EXPECT_EQ(replica.Run().size(), 1u);
 }
 
 TEST_F(AuditLeaderTest, ALargeStateIsWaitedForAndReadLessOften) {

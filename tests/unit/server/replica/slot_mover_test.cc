@@ -12,7 +12,6 @@
 
 #include "kv/base/coding.h"
 #include "server/host/client_load.h"
-#include "server/replica/move/checksum_jobs.h"
 #include "server/replica/move/write_throttle.h"
 #include "tests/support/requests.h"
 
@@ -367,15 +366,6 @@ TEST_F(SlotMoverTest, AllMembersAreAskedWhenTheLastPageWaits) {
   EXPECT_EQ(destination.Look(1).count.at(0).first, NodeId(2));
   Count(2, {});
   EXPECT_TRUE(destination.Does<kv::ImportPage>().cutover);
-}
-
-TEST_F(SlotMoverTest, AChecksumRequestWaitsForTheMoveToBegin) {
-  ChecksumJobs jobs;
-  jobs.Ask(NodeId(4), {kSource, 1, kDestination, false});
-  EXPECT_TRUE(jobs.Begin(&*source.table).empty());
-  Begin();
-  source.Does<kv::BeginExport>();
-  EXPECT_EQ(jobs.Begin(&*source.table).size(), 1u);
 }
 
 TEST_F(SlotMoverTest, APageFromAnOlderStateIsNotTaken) {

@@ -1,27 +1,27 @@
 // Finds the pages that no root refers to, for a CollectPages entry.
-#ifndef KV739_KV_PAGE_SEARCH_H_
-#define KV739_KV_PAGE_SEARCH_H_
+#ifndef KV739_KV_SURVEY_PAGE_SEARCH_H_
+#define KV739_KV_SURVEY_PAGE_SEARCH_H_
 
-#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "kv/base/page_key.h"
 #include "kv/format/control.h"
 #include "kv/slots/slots.h"
 #include "kv/store/engine.h"
 
 namespace kv739::kv {
 
-// A part of a group's records.
+// The pages that remain to be examined; by default, all of the group.
 struct PageSearch {
-  std::string from;
-  std::string to;
-
-  static PageSearch OfGroup(raft::GroupId group);
   // `start` is one of CollectionChanges::dropped.
-  static PageSearch OfCollection(raft::GroupId group, SlotFunction function,
+  static PageSearch OfCollection(SlotFunction function,
                                  const std::string& start);
-  bool done() const { return from >= to; }
+
+  std::string prefix{kPagePrefix};
+  DataPosition next = {};
+  uint32_t end_slot = kSlotCount;
+  bool done = false;
 };
 
 // Does a bounded amount of work, and advances the search. It costs one seek for
@@ -34,4 +34,4 @@ absl::StatusOr<CollectPages> FindUnusedPages(const View& view,
 
 }  // namespace kv739::kv
 
-#endif  // KV739_KV_PAGE_SEARCH_H_
+#endif  // KV739_KV_SURVEY_PAGE_SEARCH_H_

@@ -1,14 +1,13 @@
-#include "kv/data_size.h"
+#include "kv/survey/data_size.h"
 
 #include <algorithm>
 #include <cmath>
-#include <memory>
 #include <string>
 #include <vector>
 
 #include "kv/base/page_key.h"
 #include "kv/format/records.h"
-#include "kv/format/stored_value.h"
+#include "kv/survey/key_cursor.h"
 
 namespace kv739::kv {
 namespace {
@@ -34,7 +33,11 @@ uint64_t ScaleCount(uint64_t count, uint64_t numerator, uint64_t denominator) {
 class SizeSampler {
  public:
   SizeSampler(const View& view, raft::GroupId group, const SlotTable* table)
-      : view_(view), group_(group), table_(table) {
+      : view_(view),
+        group_(group),
+        table_(table),
+        served_(table != nullptr ? table->served
+                                 : std::vector(kSlotCount, true)) {
     if (table == nullptr) return;
     for (const SlotImport& move : table->imports) AddMoving(move.slots);
     for (const SlotExport& move : table->exports) AddMoving(move.slots);
@@ -56,51 +59,34 @@ class SizeSampler {
  private:
   static constexpr uint32_t kParts = 32;
 
-  bool Serves(uint32_t slot) const {
-    return table_ == nullptr || table_->served[slot];
-  }
   uint32_t ServedBefore(uint32_t end) const {
-    uint32_t served = 0;
-    for (uint32_t slot = 0; slot < end; ++slot) served += Serves(slot) ? 1 : 0;
-    return served;
+    return std::count(served_.begin(), served_.begin() + end, true);
   }
   void AddMoving(const std::vector<Slot>& slots) {
     for (const Slot slot : slots) {
-      if (!Serves(slot)) foreign_.push_back(slot);
+      if (!served_[slot]) foreign_.push_back(slot);
     }
   }
 
   // Of the slots [first, end).
   absl::StatusOr<SizeSample> Sample(uint32_t first, uint32_t end,
                                     uint64_t work) const {
-    const std::string begin = SlotBegin(group_, first);
-    const std::unique_ptr<Cursor> at =
-        view_.NewCursor(begin, SlotBegin(group_, end), CacheUse::kLeave);
+    KeyRange rest{.group = group_, .slots = served_};
+    rest.next.slot = static_cast<Slot>(first);
+    rest.slots.resize(end);
+    KeyCursor at(view_, &rest);
     SizeSample sample;
-    for (at->Seek(begin); at->Valid();) {
-      uint32_t slot = 0;
-      absl::string_view key;
-      StoredValue value;
-      if (!ParseDataKey(at->key(), &slot, &key) || slot >= end ||
-          !DecodeValueRecord(at->key(), at->value(), &value)) {
-        return Damaged(group_, "value");
-      }
-      if (!Serves(slot)) {
-        at->Seek(SlotBegin(group_, slot + 1));
-        continue;
-      }
-      if (slot != sample.next_slot) sample.whole_slots = sample.all;
-      sample.next_slot = slot;
-      if (WorkOf(sample.all) > work) {
-        sample.all.exact = false;
-        sample.next_key = std::string(at->key());
-        break;
-      }
-      if (!IsPageKey(key)) ++sample.all.keys;
-      sample.all.bytes += key.size() + value.bytes.size();
-      at->Next();
+    while (at.Next()) {
+      if (at.slot() != sample.next_slot) sample.whole_slots = sample.all;
+      sample.next_slot = at.slot();
+      if (WorkOf(sample.all) > work) break;
+      if (!IsPageKey(at.key())) ++sample.all.keys;
+      sample.all.bytes += at.key().size() + at.value().bytes.size();
     }
-    if (!at->status().ok()) return at->status();
+    const absl::StatusOr<bool> done = at.Finish();
+    if (!done.ok()) return done.status();
+    sample.all.exact = *done;
+    sample.next_key = SlotBegin(group_, rest.next.slot) + rest.next.key;
     return sample;
   }
 
@@ -161,6 +147,7 @@ class SizeSampler {
   const View& view_;
   const raft::GroupId group_;
   const SlotTable* const table_;
+  const std::vector<bool> served_;
   std::vector<uint32_t> foreign_;  // slots that have data but are not served
 };
 

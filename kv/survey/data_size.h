@@ -4,8 +4,8 @@
 //
 // Only slots that the group serves count, so a moving slot counts once. An
 // expired key counts until the group has removed it.
-#ifndef KV739_KV_DATA_SIZE_H_
-#define KV739_KV_DATA_SIZE_H_
+#ifndef KV739_KV_SURVEY_DATA_SIZE_H_
+#define KV739_KV_SURVEY_DATA_SIZE_H_
 
 #include <cstdint>
 
@@ -37,4 +37,4 @@ absl::StatusOr<DataSize> MeasureDataSize(const View& view, raft::GroupId group,
 
 }  // namespace kv739::kv
 
-#endif  // KV739_KV_DATA_SIZE_H_
+#endif  // KV739_KV_SURVEY_DATA_SIZE_H_
