@@ -173,13 +173,13 @@ std::optional<uint64_t> SpaceLedger::FreeBytes(const struct statvfs& disk) {
 }
 
 int64_t SpaceLedger::BytesOf(Line line) const {
-  if (line == Line::kLast || reserve_ == 0) return Sixteenth();
+  if (line == Line::kLast || reserve_ == 0) return SafetyMargin();
   // A step rewrites the largest table beside the ballast and the last line.
-  const int64_t least_step = largest_table_ + 2 * Sixteenth();
-  const int64_t floor = std::max(Half(), least_step + Sixteenth());
-  if (line == Line::kFull) return floor + reserve_ - Half();
+  const int64_t least_step = largest_table_ + 2 * SafetyMargin();
+  const int64_t floor = std::max(LowestFloor(), least_step + SafetyMargin());
+  if (line == Line::kFull) return floor + reserve_ - LowestFloor();
   // If that step cannot run anyway, only deletes can help.
-  return Room() < least_step ? Half() : floor;
+  return Room() < least_step ? LowestFloor() : floor;
 }
 
 int64_t SpaceLedger::Above(Line line) const {
@@ -202,7 +202,7 @@ std::string SpaceLedger::Describe() const {
         "has room. Raise it, and set storage.max_bytes a little below it");
   }
   const int64_t line = disk.BytesOf(Line::kFull);
-  const int64_t missing = line + disk.Eighth() - disk.Room();
+  const int64_t missing = line + disk.ResumeMargin() - disk.Room();
   return absl::StrCat(
       kDiskIsFull, ": ", disk.Granted() >> 20, " MiB are free, ", line >> 20,
       " MiB are kept in reserve; only reads and deletes are accepted until ",
@@ -229,7 +229,7 @@ bool SpaceLedger::Check() {
     disk->Measure();
     if (disk->resize_ballast_) disk->RestoreBallast();
     const int64_t above = disk->Room() - disk->BytesOf(Line::kFull);
-    full = full || above <= 0 || (disk->full_ && above < disk->Eighth());
+    full = full || above <= 0 || (disk->full_ && above < disk->ResumeMargin());
     if (!full) disk->over_quota_ = false;
     if (disk != this) disk->full_ = full;
   }
@@ -237,10 +237,10 @@ bool SpaceLedger::Check() {
 }
 
 void SpaceLedger::RestoreBallast() {
-  const int64_t missing = Sixteenth() - resize_ballast_(0);
-  const bool fits = free_ - unflushed_ - owed_ > 2 * Sixteenth();
+  const int64_t missing = SafetyMargin() - resize_ballast_(0);
+  const bool fits = free_ - unflushed_ - owed_ > 2 * SafetyMargin();
   ballast_ = resize_ballast_(fits && !has_waiters() ? missing : 0);
-  if (!fits || ballast_ >= Sixteenth()) denied_ = false;
+  if (!fits || ballast_ >= SafetyMargin()) denied_ = false;
   Measure();
   while (!ballast_path_.empty() && ballast_ > 0 &&
          spare_inodes_ < kSpareInodes && Room() > BytesOf(Line::kFull) &&

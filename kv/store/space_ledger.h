@@ -94,7 +94,7 @@ class SpaceLedger {
   int64_t Writable(Line line) const { return Free() - BytesOf(line); }
   // What leaders may send to this server. They learn of it late, so it ends a
   // little above the floor.
-  int64_t Credit() const { return Above(Line::kFloor) - Sixteenth(); }
+  int64_t Credit() const { return Above(Line::kFloor) - SafetyMargin(); }
   // No group needs to count against this disk.
   bool ample() const { return IsAmple(Above(Line::kFull), reserve_); }
   static bool IsAmple(int64_t above_full, int64_t reserve) {
@@ -153,10 +153,13 @@ class SpaceLedger {
 
   // The server works in the lowest part of a large reserve, and leaves the rest
   // to deletes.
-  int64_t Half() const { return std::min(reserve_, kMostWorkingBytes) / 2; }
+  int64_t LowestFloor() const {
+    return std::min(reserve_, kMostWorkingBytes) / 2;
+  }
   // A full disk needs this much more to accept data again.
-  int64_t Eighth() const { return reserve_ / 8; }
-  int64_t Sixteenth() const { return Half() / 8; }
+  int64_t ResumeMargin() const { return reserve_ / 8; }
+  // The size of the ballast, and the room below the last line.
+  int64_t SafetyMargin() const { return LowestFloor() / 8; }
   int64_t BytesOf(Line line) const;
   int64_t Granted() const {
     return has_waiters() || denied_ ? 0 : free_.load();
