@@ -57,11 +57,15 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       turn.cut_short = apply_behind_ = true;
       break;
     }
-    // A leader has held the space of its own entries, and reads need those of
-    // earlier leaders. An entry that names no key needs none.
-    const bool keyless = turn.disk_low && !core_->IsLeader() &&
-                         !kv::NamesKeys(unapplied_.front());
-    machine_->set_needs_room(!core_->IsLeader() && !keyless &&
+    // A leader has held the space of its own entries. Reads need those of
+    // earlier leaders too, so it waits for space only if others can take over.
+    // An entry that names no key needs none.
+    const bool may_wait =
+        !core_->IsLeader() || (unapplied_.front().term < core_->term() &&
+                               snapshots_->OthersHaveRoom());
+    const bool keyless =
+        turn.disk_low && may_wait && !kv::NamesKeys(unapplied_.front());
+    machine_->set_needs_room(may_wait && !keyless &&
                              !KV739_PLANTED(D7_follower_accepts_everything));
     const ApplyBatch batch =
         NextBatch(unapplied_, keyless ? 1 : std::min(*allowed, kMaxApplied));

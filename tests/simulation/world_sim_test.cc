@@ -46,6 +46,14 @@ TEST_F(WorldTest, Calm) {
   }
 }
 
+// A server restarts on a full disk with a backlog of entries, and is elected.
+TEST_F(WorldTest, ANewLeaderDoesNotFillItsDiskWithEarlierEntries) {
+  Options options;
+  options.seed = 100;
+  options.seconds = 60;
+  EXPECT_GT(Run(options).crashes, 0u);
+}
+
 TEST_F(WorldTest, AnythingGoesWrong) {
   const uint64_t seeds = kThreadSanitizer ? 4 : 16;
   Result all;

@@ -95,6 +95,8 @@ class ReplicaSnapshots {
            receiver_.state() == SnapshotReceiver::State::kIdle;
   }
   void AddStats(ReplicaStats* stats) const;
+  // Whether enough other voters for a majority have disk space.
+  bool OthersHaveRoom() const;
 
  private:
   // Putting a snapshot in place:
@@ -132,7 +134,6 @@ class ReplicaSnapshots {
   absl::Status BeginAnew(raft::LogPosition position, Turn& turn);
 
   void DiscardOldCopy();
-  bool OthersHaveRoom() const;  // enough of them for a majority
   void TickFault(Turn& turn);
   void LookForContradiction(Turn& turn);
   void LeaveService(Fault fault, Turn& turn);
