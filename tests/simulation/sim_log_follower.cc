@@ -28,9 +28,10 @@ std::optional<kv::Millis> LogFollower::LeaderClock(uint64_t time) const {
   return reading_->At(time, leaders_.at(term_).rate);
 }
 
-void LogFollower::OnWritten(const raft::Entry& entry) {
+void LogFollower::OnWritten(const raft::Entry& entry, uint64_t now) {
   if (entry.index > machine_->applied().index)
-    written_.try_emplace({entry.index, entry.term}, entry);
+    written_.try_emplace({entry.index, entry.term},
+                         Committed{entry, std::nullopt, now});
 }
 
 void LogFollower::OnProposed(raft::LogPosition last, uint64_t now,
@@ -46,9 +47,11 @@ std::optional<LogFollower::Committed> LogFollower::Take(raft::Term term,
   auto node = written_.extract({index, term});
   const auto& proposed = leaders_[term].proposed_at;
   const auto turn = proposed.lower_bound(index);
-  if (node.empty() || turn == proposed.end()) return std::nullopt;
+  if (node.empty()) return std::nullopt;
   if (std::exchange(term_, term) != term) term_since_ = now;
-  Committed next{std::move(node.mapped()), std::nullopt, turn->second};
+  Committed next = std::move(node.mapped());
+  // A leader that steps down in the same turn is seen only by its write.
+  if (turn != proposed.end()) next.proposed_at = turn->second;
   if (next.entry.kind == raft::EntryKind::kCommand)
     next.command = kv::DecodeCommand(*next.entry.data).value();
   return next;

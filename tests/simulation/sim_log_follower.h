@@ -39,7 +39,7 @@ class LogFollower {
   // The leader's clock at a true time; none until it has stamped an entry.
   std::optional<kv::Millis> LeaderClock(uint64_t time) const;
 
-  void OnWritten(const raft::Entry& entry);
+  void OnWritten(const raft::Entry& entry, uint64_t now);
   // A leader's log ends here.
   void OnProposed(raft::LogPosition last, uint64_t now, uint64_t clock_rate);
 
@@ -67,7 +67,7 @@ class LogFollower {
   const uint64_t fastest_rate_;
   const std::unique_ptr<kv::MemoryEngine> engine_ = kv::NewMemoryEngine();
   std::unique_ptr<kv::StateMachine> machine_;
-  std::map<std::pair<raft::Index, raft::Term>, raft::Entry> written_;
+  std::map<std::pair<raft::Index, raft::Term>, Committed> written_;
   std::map<raft::Term, Leader> leaders_;
   raft::Term term_;
   uint64_t term_since_ = 0;

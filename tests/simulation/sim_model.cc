@@ -149,7 +149,8 @@ bool Model::Serves(const LogFollower& log, const Key& key) const {
 void Model::OnWrite(const wal::GroupWrite& write) {
   const auto log = logs_.find(write.group);
   if (log == logs_.end()) return;
-  for (const raft::Entry& entry : write.entries) log->second.OnWritten(entry);
+  for (const raft::Entry& entry : write.entries)
+    log->second.OnWritten(entry, world_->now());
 }
 
 void Model::Look(const server::Replica& replica, uint64_t clock_rate) {
