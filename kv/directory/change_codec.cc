@@ -25,8 +25,9 @@ constexpr auto kBootstrap = [](auto& c) {
       },
       [](Reader* in, ClusterMap* out) {
         auto map = DecodeClusterMap(std::exchange(*in, Reader("")).rest());
-        if (map.ok()) *out = *std::move(map);
-        return map.ok();
+        if (!map.ok()) return false;
+        *out = *std::move(map);
+        return true;
       });
 };
 constexpr auto kRemoveNode = [](auto& c) {

@@ -172,7 +172,7 @@ absl::Status CheckNodes(const ClusterMap& map,
                         absl::flat_hash_set<raft::NodeId>* known) {
   absl::flat_hash_set<std::string> addresses;
   for (const NodeInfo& node : map.nodes) {
-    const absl::Status status = CheckNode(node);
+    absl::Status status = CheckNode(node);
     if (!status.ok()) return status;
     if (!known->insert(node.id).second)
       return Malformed("map: duplicate node id");

@@ -17,7 +17,7 @@ namespace {
 // leads. All other addresses are silent, or refuse connections.
 class FirstCall {
  public:
-  FirstCall(int listed, std::vector<int> running, uint64_t seed)
+  FirstCall(int listed, const std::vector<int>& running, uint64_t seed)
       : engine_(MapOf(listed), {.seed = seed, .connect_timeout = kSecond}) {
     kv::ClusterFile file;
     for (const int n : running)

@@ -582,9 +582,9 @@ TEST_F(SessionTest, EachJobLogsItsValueUnlessItChangesPartOfALargeOne) {
 }
 
 TEST_F(SessionTest, AKeyIsWrittenOnceUntilAllServersAcceptRepeatedWrites) {
-  const auto map = std::make_shared<kv::ClusterMap>();
+  auto map = std::make_shared<kv::ClusterMap>();
   map->feature_level = kv::kRepeatedWriteLevel - 1;
-  TestServer server(&backend_, {.map = [map] { return map; }});
+  TestServer server(&backend_, {.map = [&map] { return map; }});
   const auto connection = server.Connect();
   connection->Send({"SET a 1", "SET a 2", "SET b 1"});
   backend_.RunUntilIdle();
