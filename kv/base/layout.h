@@ -2,7 +2,7 @@
 // function that returns the stored fields of a value, in their order:
 //
 //   constexpr auto kMove = [](auto& move) {
-//     return Seq(Fixed(move.id), move.to, List(move.slots, kPlain, 128));
+//     return Seq(Fixed(move.id), move.to, List(move.slots, kOneField, 128));
 //   };
 //
 // A plain field is stored as fields.h says, and the functions below give other
@@ -77,7 +77,7 @@ template <typename... T>
 std::tuple<T...> Seq(T&&... fields) {
   return {std::forward<T>(fields)...};
 }
-inline constexpr auto kPlain = [](auto& value) { return Seq(value); };
+inline constexpr auto kOneField = [](auto& value) { return Seq(value); };
 
 // A field with a writer and a reader of its own.
 auto Custom(auto& value, auto append, auto read) {
@@ -175,8 +175,8 @@ auto Remainder(auto& view) {
 // The value of an optional that an earlier field has announced.
 auto Present(bool present, auto& optional, auto layout) {
   return [present, &optional, layout](auto io) {
-    using Value = std::remove_cvref_t<decltype(*optional)>;
-    return !present || (io.Set(optional, Value()) && io(layout(*optional)));
+    using Held = std::remove_cvref_t<decltype(*optional)>;
+    return !present || (io.Set(optional, Held()) && io(layout(*optional)));
   };
 }
 
@@ -236,7 +236,7 @@ auto OneOf(Variant& variant, Forms... forms) {
     uint8_t tag = 0;
     if (io.kReads && !io(Byte(tag))) return false;
     const auto code = [&]<typename F>(const F& form) {
-      if constexpr (io.kReads) {
+      if constexpr (decltype(io)::kReads) {
         if (form.tag != tag) return false;
         auto& value = variant.template emplace<typename F::Type>();
         return io(form.layout(value)) && form.has(value);

@@ -14,7 +14,7 @@ constexpr auto kTarget = [](auto& t) {
   return Seq(t.group, NodeList(t.expected), NodeList(t.target));
 };
 auto Targets(auto& targets) { return List(targets, kTarget, kSlotCount); }
-auto GroupIds(auto& groups) { return List(groups, kPlain, kSlotCount); }
+auto GroupIds(auto& groups) { return List(groups, kOneField, kSlotCount); }
 
 // The map is the rest of the change.
 constexpr auto kBootstrap = [](auto& c) {
@@ -63,7 +63,7 @@ constexpr auto kChange = [](auto& change) {
     Case<RemoveNode>(11, [](auto& c) { return Seq(kRemoveNode(c), GroupIds(c.drained)); },
                      [](auto& c) { return !c.drained.empty(); }),
     Case<FormGroup>(12, kForm, [](auto& c) { return !c.instead; }),
-    Case<FormGroup>(13, [](auto& c) { return Seq(kForm(c), Present(true, c.instead, kPlain)); }),
+    Case<FormGroup>(13, [](auto& c) { return Seq(kForm(c), Present(true, c.instead, kOneField)); }),
     Case<DrainGroup>(14, [](auto& c) { return Seq(c.group, c.undo); }),
     Case<CloseGroup>(15, [](auto& c) { return Seq(c.group); }),
     Case<SetBalancing>(16, [](auto& c) {
@@ -75,20 +75,20 @@ constexpr auto kChange = [](auto& change) {
     Case<RemoveNodes>(21, [](auto& c) {
       return Seq(NodeList(c.leaving), NodeList(c.staying), Targets(c.targets),
                  GroupIds(c.drained), GroupIds(c.kept), c.overlap); }),
-    Case<ChangeRestore>(22, kPlain),
+    Case<ChangeRestore>(22, kOneField),
     Case<RaiseLevel>(23, [](auto& c) {
       return Seq(kRaise(c), [&c](auto io) { return io.Set(c.await_restore, true); }); },
                      [](auto& c) { return c.generation != 0; }),
-    Case<ChangeRecovery>(24, kPlain),
+    Case<ChangeRecovery>(24, kOneField),
     Case<SetZone>(25, [](auto& c) { return Seq(Fixed(c.node), c.zone); }),
     Case<SetLeaderZone>(26, [](auto& c) { return Seq(c.zone); }),
     Case<ExchangeNodes>(27, [](auto& c) { return Seq(Fixed(c.first), Fixed(c.second), c.epoch); }),
     Case<SetAddress>(28, [](auto& c) {
       return Seq(Fixed(c.node), c.address.host, c.address.port, c.metrics_port, c.http_port); }),
-    Case<AddNamespace>(29, kPlain),
-    Case<ChangeNamespace>(30, kPlain),
-    Case<RemoveNamespace>(31, kPlain),
-    Case<MarkNamespace>(32, kPlain),
+    Case<AddNamespace>(29, kOneField),
+    Case<ChangeNamespace>(30, kOneField),
+    Case<RemoveNamespace>(31, kOneField),
+    Case<MarkNamespace>(32, kOneField),
     Case<SpreadOverHosts>(33, kNothing)));
   // clang-format on
 };

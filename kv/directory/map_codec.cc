@@ -80,7 +80,7 @@ auto SetFree(auto& nodes) {
     for (size_t i = 0; i < nodes.size(); ++i) {
       if (nodes[i].set_free) places.push_back(i);
     }
-    return io(List(places, kPlain, nodes.size())) &&
+    return io(List(places, kOneField, nodes.size())) &&
            std::ranges::adjacent_find(places, std::greater_equal()) ==
                places.end() &&
            std::ranges::all_of(places, [&](uint64_t place) {

@@ -71,15 +71,17 @@ constexpr auto kDecideLayout = [](auto& decide) {
 constexpr auto kControlLayout = [](auto& control) {
   return Seq(
       Constant(kControlFormat),
-      OneOf(control, Case<Tick>(0, kPlain), Case<Expire>(1, kPlain),
+      OneOf(control, Case<Tick>(0, kOneField), Case<Expire>(1, kOneField),
             Case<Prepare>(2, kPrepareLayout), Case<Finish>(3, kFinishLayout),
-            Case<Forget>(4, kPlain), Case<Subscribe>(5, kPlain),
-            Case<Trim>(6, kTrimLayout), Case<HoldFeed>(7, kPlain),
-            Case<RaiseFloor>(8, kPlain), Case<SetSortedPrefixes>(9, kPlain),
-            Case<FillIndex>(10, kPlain), Case<SweepIndex>(11, kPlain),
-            Case<RaiseGroupLevel>(12, kPlain), Case<SweepExpiries>(13, kPlain),
-            Case<SetRestoredBackups>(14, kPlain),
-            Case<CollectPages>(15, kPlain)));
+            Case<Forget>(4, kOneField), Case<Subscribe>(5, kOneField),
+            Case<Trim>(6, kTrimLayout), Case<HoldFeed>(7, kOneField),
+            Case<RaiseFloor>(8, kOneField),
+            Case<SetSortedPrefixes>(9, kOneField),
+            Case<FillIndex>(10, kOneField), Case<SweepIndex>(11, kOneField),
+            Case<RaiseGroupLevel>(12, kOneField),
+            Case<SweepExpiries>(13, kOneField),
+            Case<SetRestoredBackups>(14, kOneField),
+            Case<CollectPages>(15, kOneField)));
 };
 
 }  // namespace

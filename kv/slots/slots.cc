@@ -218,7 +218,8 @@ constexpr auto kHandoverLayout = [](auto& handover) {
       if (!io(handover.named, count) || handover.named.empty()) return false;
     }
     return io.Require(count <= kSlotCount) &&
-           io(Exactly(count, handover.clocks, kPlain), handover.subscriptions);
+           io(Exactly(count, handover.clocks, kOneField),
+              handover.subscriptions);
   };
 };
 
@@ -276,7 +277,7 @@ constexpr auto kSlotChangeLayout = [](auto& change) {
     Case<BeginImport>(5, [](auto& c) { return Seq(c.move, c.from, Runs(c.slots)); }),
     Case<ImportPage>(6, kImportPageLayout),
     Case<Abandon>(7, [](auto& c) { return Seq(c.move, Runs(c.slots)); }),
-    Case<Fence>(8, [](auto& c) { return Seq(c.move, Present(true, c.now, kPlain)); }),
+    Case<Fence>(8, [](auto& c) { return Seq(c.move, Present(true, c.now, kOneField)); }),
     Case<SettleSlots>(9, [](auto& c) { return Seq(c.move, c.function, Runs(c.slots)); })));
   // clang-format on
 };

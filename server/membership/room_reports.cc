@@ -82,7 +82,7 @@ constexpr auto kRoomLayout = [](auto& r) {
                           kv::kFixed),
               kv::If(with_epoch, r.epoch, r.reserve_bytes,
                      kv::AtMost(r.stored_permille, 1000)),
-              r.free_bytes, kv::List(r.groups, kv::kPlain),
+              r.free_bytes, kv::List(r.groups, kv::kOneField),
               SlotBytesLayout(r.slots, with_epoch ? 1 : kSlotUnit)) &&
            with_epoch == (r.epoch != 0);
   };
