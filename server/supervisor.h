@@ -1,6 +1,6 @@
 // Runs the servers of a host, each as a process of its own, and stops them.
-// Restarts none by itself: a server that ended is the operator's to look at,
-// and to start again over the supervisor's socket or a start port, as servers
+// It restarts none on its own. A server that has exited is left for an operator
+// to start again through the supervisor's socket or a start port, as servers
 // that the file does not name are (kv/cluster/supervisor_protocol.h).
 //
 // One thread, which the caller gives; it must be the only one of the process

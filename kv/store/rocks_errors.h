@@ -3,7 +3,7 @@
 // - A compaction that finds no room is no such error: writes and reads go on,
 //   and RocksDB tries it again after a second (kv/store/compaction_room.h).
 // - Other writes wait for space (kv/store/rocks_file_system.h). A failed sync
-//   stops the store until it is opened anew: RocksDB 7.8 goes on
+//   stops the store until it is reopened: RocksDB 7.8 goes on
 //   believing that it is stopped after it has recovered.
 #ifndef KV739_KV_ROCKS_ERRORS_H_
 #define KV739_KV_ROCKS_ERRORS_H_

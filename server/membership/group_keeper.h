@@ -35,7 +35,7 @@
 //
 // Who takes the place of a silent X: of the active nodes that are connected,
 // are not in the group, may have another place (the map's groups_per_five) and
-// were not given up lately (or else, if X is silent, of those that were)
+// were not given up recently (or else, if X is silent, of those that were)
 //   1. one that has taken the place of X in a sibling group: one that has all
 //      others of this group's target in its own, and has X no more,
 //   2. then one in the zone that has the fewest of the other voters,

@@ -43,7 +43,7 @@ struct NodeMessage {
     kRoster = 16,        // server/membership/neighbors.h; level 10
     // See server/membership/server_health.h.
     kUnreachable = 17,  // the sender cannot connect to the receiver
-    kObstacle = 18,     // the sender has lately had to hand over
+    kObstacle = 18,     // the sender recently had to hand over
     kHealth = 19,       // the sender's ailment, and whom it can connect to
   };
   Kind kind = Kind::kMap;

@@ -51,7 +51,7 @@ class Sickness {
   void Check();
   void TryWrite(raft::GroupId group);
   void TryReadiness(SimServer* server);
-  // Fails unless `what` has been met lately.
+  // Fails unless `what` has been met recently.
   void Require(const std::string& what);
 
   World* const world_;

@@ -262,8 +262,8 @@ class SlotMoveTest : public ::testing::TestWithParam<TestEngine::Kind> {
       return *count;
     };
     const SlotCount count = finish(tally_.get(), {.keys = 3});
-    SlotChecksum anew(from->id(), move);
-    EXPECT_EQ(count, finish(&anew, {}));
+    SlotChecksum fresh(from->id(), move);
+    EXPECT_EQ(count, finish(&fresh, {}));
     return count.sum;
   }
 

@@ -45,7 +45,7 @@ class FaultyFiles : public rocksdb::FileSystemWrapper {
     for_good_ = for_good;
     changes_left_ = after;
   }
-  // The append that comes after so many others writes half of its data, and
+  // After this many appends, the next one writes half of its data, and
   // then exceeds a quota.
   void CutAppend(int64_t after) { appends_left_ = after; }
   bool append_was_cut() const { return appends_left_ < 0; }
