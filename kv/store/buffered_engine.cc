@@ -50,6 +50,9 @@ constexpr ptrdiff_t kMaxTogether = 2 * kMaxFrozen;
 constexpr size_t kMostPrefetched = 320;  // bytes of a record
 // After a Flush() the engine below has room; it is asked so many times.
 constexpr int kWriteOutTries = 10;
+// Files grow by write_out_bytes whenever the store has grown by so many of
+// them.
+constexpr uint64_t kRunsPerFactor = 16;
 // So many reads say where reads go.
 constexpr uint64_t kJudgedReads = 1024;
 // With one miss in so many reads, misses are most of what reading costs.
@@ -463,9 +466,12 @@ class BufferedEngine : public Engine {
   void ChooseRunFactor(bool large_values) {
     if (options_.max_run_factor == 1) return;
     const uint64_t keys = below_->NewView()->Estimate("", "\xff").keys;
+    const uint64_t size_factor = std::max(
+        keys / options_.keys_per_run_factor,
+        below_->file_bytes() / (kRunsPerFactor * options_.write_out_bytes));
     run_factor_ =
         std::min(options_.space->ample() ? options_.max_run_factor : 1,
-                 (large_values ? 2 : 1) + keys / options_.keys_per_run_factor);
+                 (large_values ? 2 : 1) + size_factor);
   }
   absl::Status WriteOutRun(const Generations& run) {
     const auto fill = [&](Batch* batch) { WriteTo(run, batch); };

@@ -66,6 +66,28 @@ class CompactionRoom {
     for (auto& start : jobs) AddJob(std::move(start));
   }
 
+  // RocksDB rewrites a compaction's output a second time if a view older than
+  // its input was open at the start. So a job lets such views end first, unless
+  // one of them is long.
+  Clock::time_point OpenView() {
+    const std::lock_guard lock(mutex_);
+    return *views_.insert(Clock::now());
+  }
+  void CloseView(Clock::time_point opened) {
+    const std::lock_guard lock(mutex_);
+    views_.erase(views_.find(opened));
+    ended_.notify_all();
+  }
+  void AwaitShortViews() {
+    constexpr std::chrono::seconds kShortView(1);
+    std::unique_lock lock(mutex_);
+    if (views_.empty()) return;
+    const Clock::time_point newest = *views_.rbegin();
+    ended_.wait_until(lock, *views_.begin() + kShortView, [&] {
+      return stopped_ || views_.empty() || *views_.begin() > newest;
+    });
+  }
+
   // Of an automatic compaction, inside its job.
   void Begin() { compacting_ = this; }
   enum class Outcome { kDone, kNoRoom, kOther };
@@ -177,6 +199,7 @@ class CompactionRoom {
   int jobs_ = 0;  // started, and not ended
   bool held_ = false;
   std::set<std::string> pending_;
+  std::multiset<Clock::time_point> views_;  // when the open ones were opened
   std::vector<std::function<void()>> held_jobs_;
   bool tried_ = false;       // the one under way has begun to write
   uint64_t began_with_ = 0;  // so much was free then

@@ -292,7 +292,7 @@ struct BufferOptions {
   // Refused when they are as much as this.
   uint64_t max_dirty_bytes = 96 << 20;
   // That and write_out_bytes grow by as much again for so many keys of the
-  // engine below, up to this factor.
+  // engine below, or for 16 times write_out_bytes, up to this factor.
   uint64_t keys_per_run_factor = 2'000'000;
   uint64_t max_run_factor = 1;
   // Values that were written out and are still at hand.

@@ -107,6 +107,7 @@ class SteppingEnv : public rocksdb::EnvWrapper {
   template <JobFunction Job::*kFunction>
   static void Finish(void* pointer) {
     const std::unique_ptr<Job> job(static_cast<Job*>(pointer));
+    if (kFunction == &Job::run) job->room->AwaitShortViews();
     if (const JobFunction function = (*job).*kFunction) function(job->argument);
     job->room->EndJob();
   }

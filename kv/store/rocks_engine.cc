@@ -181,7 +181,7 @@ class RocksEngine : public Engine {
   }
 
   std::unique_ptr<View> NewView() const override {
-    return NewRocksView(db_.get());
+    return NewRocksView(db_.get(), room_.get());
   }
 
   // Apply() can still lack room afterwards, because the flush adds a file.
@@ -394,7 +394,9 @@ rocksdb::Options MakeOptions(const std::string& dir, rocksdb::Env* env,
   // RocksDB 7.8 (docs/internals/dependencies.md).
   o.max_background_jobs = 2;
   o.sst_partitioner_factory = NewStepPartitioner();
+  // A sync of the WAL waits for all that is queued at the disk.
   o.bytes_per_sync = kBytesPerSync;
+  o.strict_bytes_per_sync = true;
   o.sst_file_manager.reset(rocksdb::NewSstFileManager(
       env, /*info_log=*/nullptr, /*trash_dir=*/"", kDeletedPerSecond,
       /*delete_existing_trash=*/true, /*status=*/nullptr, kMaxTrashShare,

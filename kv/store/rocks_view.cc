@@ -133,8 +133,12 @@ class RocksCursor : public Cursor {
 
 class RocksView : public View {
  public:
-  explicit RocksView(rocksdb::DB* db) : db_(db), snapshot_(db->GetSnapshot()) {}
-  ~RocksView() override { db_->ReleaseSnapshot(snapshot_); }
+  RocksView(rocksdb::DB* db, CompactionRoom* room)
+      : db_(db), room_(room), snapshot_(db->GetSnapshot()) {}
+  ~RocksView() override {
+    db_->ReleaseSnapshot(snapshot_);
+    room_->CloseView(opened_);
+  }
   RocksView(const RocksView&) = delete;
   RocksView& operator=(const RocksView&) = delete;
 
@@ -163,6 +167,8 @@ class RocksView : public View {
 
  private:
   rocksdb::DB* const db_;
+  CompactionRoom* const room_;
+  const CompactionRoom::Clock::time_point opened_ = room_->OpenView();
   const rocksdb::Snapshot* const snapshot_;
 };
 
@@ -202,8 +208,8 @@ RangeEstimate RocksView::Estimate(absl::string_view begin,
 
 }  // namespace
 
-std::unique_ptr<View> NewRocksView(rocksdb::DB* db) {
-  return std::make_unique<RocksView>(db);
+std::unique_ptr<View> NewRocksView(rocksdb::DB* db, CompactionRoom* room) {
+  return std::make_unique<RocksView>(db, room);
 }
 
 absl::StatusOr<bool> RocksGet(rocksdb::DB* db,

@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "kv/store/compaction_room.h"
 #include "kv/store/engine.h"
 
 namespace rocksdb {
@@ -18,7 +19,7 @@ namespace kv739::kv {
 
 // Of what `db` holds at this moment; it outlives the view. Its block cache is
 // one of Watched().
-std::unique_ptr<View> NewRocksView(rocksdb::DB* db);
+std::unique_ptr<View> NewRocksView(rocksdb::DB* db, CompactionRoom* room);
 
 absl::StatusOr<bool> RocksGet(rocksdb::DB* db,
                               const rocksdb::ReadOptions& options,

@@ -163,7 +163,7 @@ std::vector<Setting> MakeTable() {
      "writes are buffered and then synced, which is equally durable but slower."},
     {"storage", "write_buffer_bytes", Number(&S::write_buffer_bytes, Unit::kBytes, kMiB, 16 * kGiB),
      "Size of one write buffer. The buffers and the cache of recent writes\n"
-     "together use 7 times this value. With millions of keys they use up to 13\n"
+     "together use 7 times this value. In a large store they use up to 13\n"
      "times, but the cache does not grow beyond about 3% of the host's memory.\n"
      "Limited to a quarter of disk_reserve_bytes, unless that is 0."},
     {"storage", "block_cache_bytes", Number(&S::block_cache_bytes, Unit::kBytes, 0, kTiB),

@@ -112,8 +112,8 @@ class Host::Impl final : public Host {
     snapshots.gate = gate_;
     for (int i = 0; i < options_.loops; ++i) {
       loops_.push_back(std::make_unique<Loop>(
-          options_, parts_, &conditions_, &pulse_, health_.get(), &directory_,
-          &guard_, &local_slots_, parts_.random->Next(), snapshots,
+          options_, parts_, &conditions_, &writes_, &pulse_, health_.get(),
+          &directory_, &guard_, &local_slots_, parts_.random->Next(), snapshots,
           [this](raft::NodeId to, NodeMessage message) {
             if (to == options_.self) {
               return OnTaskMessage(to, std::move(message));
@@ -259,6 +259,7 @@ class Host::Impl final : public Host {
   const HostOptions options_;
   const HostParts parts_;
   NodeConditions conditions_;
+  ServerWrites writes_;
   LocalSlots local_slots_;
   RecoveryGuard guard_{parts_.maps};
   std::atomic<uint64_t> disk_ticks_{0};

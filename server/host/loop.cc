@@ -45,13 +45,22 @@ size_t KeysEach(size_t turn_keys, const Turn& turn) {
   return std::max(all / turn.touched.size(), least);
 }
 
+bool HasSmall(const wal::GroupWrite& write) {
+  return std::ranges::any_of(write.entries, [](const raft::Entry& entry) {
+    return entry.kind == raft::EntryKind::kCommand && entry.data != nullptr &&
+           entry.data->size() > 1 &&
+           entry.data->size() < kv::kLargeValueBytes &&
+           kv::TakesSession(static_cast<kv::Op>((*entry.data)[1]));
+  });
+}
+
 }  // namespace
 
 Loop::Loop(const HostOptions& options, const HostParts& parts,
-           NodeConditions* conditions, const NodePulse* nodes,
-           ServerHealth* health, DirectoryClient* directory,
-           const RecoveryGuard* recovery, LocalSlots* local_slots,
-           uint64_t seed, SnapshotContext snapshots,
+           NodeConditions* conditions, ServerWrites* writes,
+           const NodePulse* nodes, ServerHealth* health,
+           DirectoryClient* directory, const RecoveryGuard* recovery,
+           LocalSlots* local_slots, uint64_t seed, SnapshotContext snapshots,
            std::function<void(raft::NodeId, NodeMessage)> send)
     : options_(options),
       parts_(parts),
@@ -67,6 +76,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
   context_.directory = directory;
   context_.recovery = recovery;
   context_.conditions = conditions;
+  context_.server_writes = writes;
   if (parts_.disk != nullptr) context_.space = parts_.disk;
   context_.send = std::move(send);
   snapshots_.options = &options_.snapshot;
@@ -514,6 +524,11 @@ void Loop::SendMessages(Turn& turn) {
 
 void Loop::SubmitLog(Turn& turn) {
   if (turn.durable.empty() && turn.writes.empty()) return;
+  // Small writes also come as entries of groups that another server leads.
+  ServerWrites& writes = *context_.server_writes;
+  if (writes.large_bytes > 0 && std::ranges::any_of(turn.writes, HasSmall)) {
+    writes.NoteSmall(turn.now_nanos);
+  }
   {
     const std::lock_guard lock(log_mutex_);
     if (log_busy_) {

@@ -60,9 +60,9 @@ using InboxEvent =
 class Loop {
  public:
   Loop(const HostOptions& options, const HostParts& parts,
-       NodeConditions* conditions, const NodePulse* nodes, ServerHealth* health,
-       DirectoryClient* directory, const RecoveryGuard* recovery,
-       LocalSlots* local_slots, uint64_t seed,
+       NodeConditions* conditions, ServerWrites* writes, const NodePulse* nodes,
+       ServerHealth* health, DirectoryClient* directory,
+       const RecoveryGuard* recovery, LocalSlots* local_slots, uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
        std::function<void(raft::NodeId, NodeMessage)> send);
   ~Loop();

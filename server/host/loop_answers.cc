@@ -137,15 +137,17 @@ void AddClientTotals(const LoopStats& stats, ClientLoad::Totals* totals) {
       continue;
     }
     const DoublingHistogram& latency = stats.latency_us[label.index()];
-    totals->latency_micros += latency.sum();
-    for (uint64_t count : latency.counts()) totals->requests += count;
+    ClientLoad::Totals::Kind& kind = totals->kinds[label.index()];
+    kind.latency_micros += latency.sum();
+    for (uint64_t count : latency.counts()) kind.requests += count;
   }
 }
 
 }  // namespace
 
 void Loop::ObserveClients(const Turn& turn) {
-  ClientLoad::Totals totals;
+  ClientLoad::Totals totals{.written_keys = context_.written_keys,
+                            .written_bytes = context_.written_bytes};
   AddClientTotals(stats_, &totals);
   {
     const std::lock_guard lock(read_stats_mutex_);

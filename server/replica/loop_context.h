@@ -22,6 +22,10 @@ struct LoopContext {
   const NodeConditions* conditions = nullptr;
   kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
   BacklogPace backlog_pace;
+  ServerWrites* server_writes = nullptr;
+  // What this loop's leaders have proposed for clients.
+  uint64_t written_keys = 0;
+  uint64_t written_bytes = 0;
   std::function<void(raft::NodeId, NodeMessage)> send;  // also to this server
   std::atomic<int> optional_jobs{0};  // see TaskPort::Priority
 

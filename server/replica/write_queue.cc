@@ -291,6 +291,10 @@ void WriteQueue::Propose(Turn& turn) {
     operation.Enter(Phase::kDisk, turn.now_nanos);
     const uint32_t paced_bytes = LargeWrites::BytesOf(operation);
     large_.Proposed(paced_bytes);
+    if (!operation.IsOwn()) {
+      replica_.loop->written_keys += operation.weight;
+      replica_.loop->written_bytes += operation.payload().size();
+    }
     in_flight_.push_back(InFlight{
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
         operation.deadline_nanos, operation.map_epoch, operation.session != 0,

@@ -19,6 +19,7 @@
 #include "server/replica/expiry_gate.h"
 #include "server/replica/group_credit.h"
 #include "server/replica/large_writes.h"
+#include "server/replica/loop_context.h"
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
 #include "server/replica/replica_context.h"
@@ -174,7 +175,7 @@ class WriteQueue {
   uint64_t leads_since_ = 0;               // in ticks
   ExpiryGate expiry_;
   std::vector<WriteGate*> gates_;  // normally none
-  LargeWrites large_;
+  LargeWrites large_{replica_.loop->server_writes};
   GroupCredit credit_;
   std::list<Operation> starved_;  // they wait for disk space, oldest first
   uint64_t starved_bytes_ = 0;

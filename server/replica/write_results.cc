@@ -126,7 +126,7 @@ Operation WriteQueue::TakeInFlight() {
   InFlight pending = std::move(in_flight_.front());
   in_flight_.pop_front();
   if (!KV739_PLANTED(V1_large_window_never_reopens)) {
-    large_.Answered(pending.paced_bytes);
+    large_.Answered(pending.paced_bytes, pending.timeline);
   }
   Operation operation;
   operation.action = pending.label.action;

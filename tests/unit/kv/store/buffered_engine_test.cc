@@ -621,6 +621,22 @@ TEST_F(BufferedEngineTest, EverythingAtOnce) {
   check(*below_->NewView(), "b");
 }
 
+TEST(BufferedEngineRuns, FilesGrowWithTheBytesOfAStoreOfFewKeys) {
+  const TempDir dir;
+  BufferOptions options;
+  options.write_out_bytes = 64 << 10;
+  options.max_run_factor = 4;
+  const auto engine = NewBufferedEngine(
+      OpenRocksEngine(dir.path(), SmallEngine()).value(), options);
+  const auto batch = engine->NewBatch();
+  for (int n = 0; n < 2500; ++n) {
+    batch->Put(absl::StrCat(n), std::string(1000, 'v'));
+  }
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  ASSERT_TRUE(engine->Flush().ok());
+  EXPECT_EQ(engine->run_factor(), 3u);
+}
+
 // Each file more is work for every read, and brings the next merge nearer.
 TEST(BufferedEngineRuns, WhatViewsHaveCutIsOneFileAndGrowsWithTheStore) {
   const TempDir dir;

@@ -189,6 +189,14 @@ TEST_F(RocksDiskTest, DeletesFilesThatWereReplacedDuringARead) {
   }
 }
 
+TEST(CompactionRoomTest, ACompactionWaitsForAViewOnlyUntilThatIsLong) {
+  CompactionRoom room(SpaceLedger::Unlimited());
+  const CompactionRoom::Clock::time_point opened = room.OpenView();
+  room.AwaitShortViews();
+  EXPECT_GE(CompactionRoom::Clock::now() - opened, std::chrono::seconds(1));
+  room.CloseView(opened);
+}
+
 TEST_F(RocksDiskTest, OnlyLargeFilesOnARoomyDiskWaitAsTrash) {
   SpaceLedger space([this] { return disk_->free_bytes; }, 256 << 20);
   RocksFileSystem files(disk_, dir_.path(),

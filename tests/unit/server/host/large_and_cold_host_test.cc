@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/host/get_queue.h"
 #include "server/host/host.h"
+#include "server/replica/large_writes.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {
@@ -115,6 +116,38 @@ TEST_F(LargeAndColdHost, ASmallWriteOvertakesLargeOnesBeyondTheWindow) {
   for (uint64_t i = 1; i < 10; ++i) {
     EXPECT_LT(Of(tag + i - 1).version, Of(tag + i).version);
   }
+}
+
+TEST(LargeWrites, SmallWritesOfAnyGroupShrinkTheWindowOfTheWholeServer) {
+  constexpr uint64_t kInFlight = 16 << 20;
+  ServerWrites server;
+  LargeWrites group(&server);
+  EXPECT_EQ(group.Window(kInFlight, 1), 4 << 20);
+  {
+    LargeWrites other(&server);
+    other.CountWrite(Put("small", "s"), 1);
+    EXPECT_EQ(group.Window(kInFlight, 2), 256 << 10);
+    other.Proposed(100 << 10);
+    EXPECT_EQ(group.Window(kInFlight, 2), 156 << 10);
+    other.Proposed(1 << 20);
+    EXPECT_EQ(group.Window(kInFlight, 2), 1);
+  }
+  EXPECT_EQ(group.Window(kInFlight, 2), 256 << 10);
+  EXPECT_EQ(group.Window(kInFlight, 3'000'000'000), 4 << 20);
+}
+
+TEST(LargeWrites, DistantFollowersWidenTheWindow) {
+  ServerWrites server;
+  server.NoteSmall(1);
+  LargeWrites group(&server);
+  Timeline timeline;
+  timeline.Enter(Phase::kReplication, 0);
+  timeline.Enter(Phase::kApply, 50'000'000);
+  for (int n = 0; n < 3; ++n) {
+    group.Proposed(100'000);
+    group.Answered(100'000, timeline);
+  }
+  EXPECT_EQ(group.Window(16 << 20, 2), 1 << 20);
 }
 
 TEST_F(LargeAndColdHost, AFullQueueOfLargeWritesRejectsNoSmallOne) {

@@ -635,17 +635,54 @@ TEST_F(SlotMoverPaceTest, TheCopyYieldsToClientsOfEitherGroup) {
   EXPECT_NEAR(Pages(300, 20), 10, 1);
 }
 
-TEST(ClientLoadTest, CountsTheTimeThatRequestsAreInProgress) {
-  constexpr uint64_t kStep = 100'000'000;
-  ClientLoad load;
-  load.Observe({10, 10'000}, kStep);
-  EXPECT_FALSE(load.busy());
-  load.Observe({20, 60'000}, 2 * kStep);  // as many requests, but slower
-  EXPECT_TRUE(load.busy());
-  load.Observe({20, 60'000}, 3 * kStep);
-  EXPECT_TRUE(load.busy());
-  load.Observe({20, 60'000}, 2 * kStep + ClientLoad::kBusyNanos);
-  EXPECT_FALSE(load.busy());
+class ClientLoadTest : public ::testing::Test {
+ protected:
+  // Observes `tenths` of a second, each with `requests` of that latency.
+  bool Busy(int tenths, uint64_t requests, uint64_t micros, size_t kind = 0) {
+    for (; tenths > 0; --tenths) {
+      totals_.kinds[kind].requests += requests;
+      totals_.kinds[kind].latency_micros += requests * micros;
+      load_.Observe(totals_, now_ += 100'000'000);
+    }
+    return load_.busy();
+  }
+
+  ClientLoad load_;
+  ClientLoad::Totals totals_;
+  uint64_t now_ = 0;
+};
+
+TEST_F(ClientLoadTest, WaitingForDistantServersIsNoLoad) {
+  EXPECT_FALSE(Busy(100, 300, 50'000));
+  EXPECT_FALSE(Busy(1, 300, 90'000));
+}
+
+TEST_F(ClientLoadTest, ManyRequestsKeysOrBytesAreALoad) {
+  EXPECT_TRUE(Busy(1, 2000, 100));
+  EXPECT_FALSE(Busy(5, 0, 0));
+  totals_.written_keys += 20'000;
+  EXPECT_TRUE(Busy(1, 10, 100));
+  EXPECT_FALSE(Busy(5, 0, 0));
+  totals_.written_bytes += 10 << 20;
+  EXPECT_TRUE(Busy(1, 10, 100));
+}
+
+TEST_F(ClientLoadTest, ClientsThatAreSlowedDownSufferForAWhile) {
+  EXPECT_FALSE(Busy(10, 200, 2000));
+  EXPECT_TRUE(Busy(1, 50, 8000));
+  EXPECT_TRUE(Busy(4, 200, 2000));
+  EXPECT_FALSE(Busy(1, 200, 2000));
+}
+
+TEST_F(ClientLoadTest, EachKindOfRequestHasItsOwnUsualLatency) {
+  EXPECT_FALSE(Busy(10, 200, 50));
+  EXPECT_FALSE(Busy(10, 200, 5000, /*kind=*/1));
+}
+
+TEST_F(ClientLoadTest, ALastingChangeBecomesUsual) {
+  EXPECT_FALSE(Busy(10, 200, 2000));
+  EXPECT_TRUE(Busy(10, 200, 20'000));
+  EXPECT_FALSE(Busy(1000, 200, 20'000));
 }
 
 Operation WriteOf(std::string key, size_t bytes, kv::Label kind = label::kPut) {
