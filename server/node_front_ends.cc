@@ -167,11 +167,12 @@ absl::Status NodeFrontEnds::StartRedis() {
        [this](raft::GroupId group) {
          return replication_->host()->LeaderOf(group) == self_.id;
        },
-       [this] {
-         return replication_->readiness()
-             ->Poll(replication_->readiness_sources(), MonotonicTime())
-             .empty();
-       }});
+       {self_.id, &maps_, &host_->neighbors(), rpc_->transport(),
+        [this] {
+          return AbilityOf(replication_->readiness()->Poll(
+              replication_->readiness_sources(), MonotonicTime()));
+        },
+        [this] { return replication_->TakeNotices(); }}});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
   if (redis_ != nullptr && redis_->reachable())

@@ -117,6 +117,10 @@ absl::Status NodeReplication::StartHost() {
   parts.slow_log = slow_log_.get();
   logged_map_ = maps_.Get();
   parts.look_after = [this] { LookAfter(); };
+  parts.on_notice = [this](raft::NodeId from, std::string notice) {
+    const std::lock_guard lock(notices_mutex_);
+    notices_[from] = std::move(notice);
+  };
   const std::string barrier_path = config_.membership.data_dir + "/recovery";
   const auto barrier = ReadDataFile(barrier_path, kv::kMaxRecoveryMessageBytes,
                                     directory_->keys());

@@ -7,8 +7,11 @@
 #define KV739_SERVER_NODE_REPLICATION_H_
 
 #include <atomic>
+#include <map>
 #include <memory>
+#include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/auth/token_expiry.h"
@@ -57,6 +60,11 @@ class NodeReplication {
   const std::shared_ptr<BatchInbox>& redis_batches() const {
     return redis_batches_;
   }
+  // The newest notice of each peer, of those that came since the last call.
+  std::map<raft::NodeId, std::string> TakeNotices() {
+    const std::lock_guard lock(notices_mutex_);
+    return std::exchange(notices_, {});
+  }
   const ReadinessSources& readiness_sources() const {
     return readiness_sources_;
   }
@@ -94,6 +102,8 @@ class NodeReplication {
       std::make_shared<SlowLog>(settings_.log_slow_request_ms, Clock::Real());
   const std::shared_ptr<BatchInbox> redis_batches_ =
       std::make_shared<BatchInbox>();
+  std::mutex notices_mutex_;
+  std::map<raft::NodeId, std::string> notices_;
   // Of the background thread.
   TokenExpiryLog token_log_;
   PeerWatch peer_watch_;

@@ -124,6 +124,7 @@ struct Settings {
   uint32_t redis_port = 0;
   bool redis_sentinel = false;
   std::string redis_sentinel_host = "auto";
+  std::string redis_sentinel_names = "mymaster";  // separated by commas
   bool redis_remote_writes = false;
   bool redis_trust_local = true;
   bool redis_allow_flush = false;

@@ -282,8 +282,11 @@ std::vector<Setting> MakeTable() {
      "Answer as a Redis Sentinel on the Redis port plus 20000, such as 26379. A\n"
      "server that is ready names itself as the master, under any name."},
     {"redis", "sentinel_host", HostSetting{&S::redis_sentinel_host},
-     "The host that this server's sentinel names. auto: the address that the client\n"
-     "has connected to. Set it behind NAT, and for clients that verify a TLS name."},
+     "The host that sentinels name for this server. auto: its IP address. Set it\n"
+     "behind NAT, and for clients that verify a TLS name."},
+    {"redis", "sentinel_names", HostListSetting{&S::redis_sentinel_names},
+     "The master names that the sentinel lists and announces. Some clients work\n"
+     "only with a name in this list."},
     {"redis", "remote_writes", BoolSetting{&S::redis_remote_writes},
      "Accept writes without credentials from Redis clients on other hosts."},
     {"redis", "trust_local", BoolSetting{&S::redis_trust_local},

@@ -343,6 +343,12 @@ void Host::Impl::OnPeerGone(raft::NodeId peer) {
 
 void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
   if (guard_.Rejects(from)) return;
+  // It does not show that the sender's replicas run, so it is no pulse.
+  if (message.kind == NodeMessage::Kind::kPulse && parts_.on_notice &&
+      message.payload.starts_with(kNoticePrefix)) {
+    return parts_.on_notice(from,
+                            message.payload.substr(sizeof kNoticePrefix - 1));
+  }
   pulse_.Heard(from);
   switch (message.kind) {
     case NodeMessage::Kind::kMap: {

@@ -46,6 +46,10 @@ namespace kv739::server {
 class ClientSockets;
 class SlowLog;
 
+// A notice travels as a pulse with this prefix. Earlier releases ignore it,
+// because it is longer than their pulses.
+inline constexpr char kNoticePrefix[] = "sentinel:";
+
 // What Host needs of the node around it; all must outlive it.
 struct HostParts {
   kv::Engine* engine = nullptr;
@@ -70,6 +74,8 @@ struct HostParts {
   SlowLog* slow_log = nullptr;      // may be null
   // Called by the background every second or so; may be null.
   std::function<void()> look_after;
+  // Takes a notice of a peer's Redis sentinel. Any thread; may be null.
+  std::function<void(raft::NodeId from, std::string notice)> on_notice;
   // Time that this process has used of processors; none: slots do not move for
   // the work of their groups.
   std::function<uint64_t()> processor_nanos;

@@ -13,6 +13,9 @@ namespace {
 constexpr absl::string_view kNoLeaderReason = "no leader is known";
 constexpr absl::string_view kNoResponseReason =
     "the replicas did not respond within 1 s";
+constexpr absl::string_view kStoppingReason = "this server is stopping";
+constexpr absl::string_view kNoConnectionReason =
+    "this server cannot connect to the leader";
 // Committed and not applied. A replica that is further behind delays reads.
 constexpr uint64_t kMaxUnapplied = 10'000;
 
@@ -63,7 +66,7 @@ std::vector<std::string> WhyNotReady(const ServerState& server,
   Condition condition = server.condition;
   if (condition.store.ok()) condition.disk.reset();
   std::vector<std::string> reasons = condition.Problems();
-  if (server.stopping) reasons.emplace_back("this server is stopping");
+  if (server.stopping) reasons.emplace_back(kStoppingReason);
   if (!host) {
     reasons.emplace_back(kNoResponseReason);
     return reasons;
@@ -80,7 +83,7 @@ std::vector<std::string> WhyNotReady(const ServerState& server,
     const raft::NodeId leader = replica.core.soft.leader;
     if (host->health.unreachable.contains(leader) &&
         !(server.forwards_to && server.forwards_to(leader))) {
-      add(replica.group, "this server cannot connect to the leader");
+      add(replica.group, kNoConnectionReason);
     }
   }
   for (const kv::GroupInfo& group : server.map->groups) {
@@ -95,6 +98,18 @@ bool LacksOnlyLeaders(const std::vector<std::string>& reasons) {
   return std::ranges::all_of(reasons, [](const std::string& reason) {
     return absl::EndsWith(reason, kNoLeaderReason);
   });
+}
+
+Ability AbilityOf(const std::vector<std::string>& reasons) {
+  const auto has = [&reasons](absl::string_view end) {
+    return std::ranges::any_of(reasons, [end](const std::string& reason) {
+      return absl::EndsWith(reason, end);
+    });
+  };
+  if (has(kStoppingReason)) return Ability::kStopping;
+  if (has(kNoResponseReason) || has(kNoConnectionReason))
+    return Ability::kUnable;
+  return reasons.empty() ? Ability::kReady : Ability::kUnready;
 }
 
 std::vector<std::string> ReadinessMonitor::Poll(const ReadinessSources& sources,

@@ -46,6 +46,10 @@ std::vector<std::string> WhyNotReady(const ServerState& server,
 // Whether missing leaders are the only `reasons`.
 bool LacksOnlyLeaders(const std::vector<std::string>& reasons);
 
+// What `reasons` mean for clients. kUnready still passes requests to leaders.
+enum class Ability : uint8_t { kStopping, kUnable, kUnready, kReady };
+Ability AbilityOf(const std::vector<std::string>& reasons);
+
 // Keeps a recent result of WhyNotReady(). Thread-safe.
 class ReadinessMonitor {
  public:

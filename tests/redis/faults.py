@@ -57,6 +57,25 @@ def check_recovery(connection: Connection, unknown: int) -> None:
     require(count <= unknown, f"a write that was UNAVAILABLE took effect: {count} > {unknown}")
 
 
+class Reconnecting(Connection):
+    """A server that is cut off closes a connection, after answering the commands that it took."""
+
+    def __init__(self, port: int) -> None:
+        super().__init__(port)
+        self.port = port
+
+    def call(self, *arguments: resp.Argument) -> Reply:
+        return self.pipeline(arguments)[0]
+
+    def pipeline(self, *commands: tuple[resp.Argument, ...]) -> list[Reply]:
+        try:
+            return super().pipeline(*commands)
+        except ConnectionError:
+            self.close()
+            super().__init__(self.port)
+            return super().pipeline(*commands)
+
+
 class Faults(unittest.TestCase):
     cluster: fixture.Cluster
 
@@ -110,7 +129,7 @@ class Faults(unittest.TestCase):
         self.cluster.kill(0)
         self.cluster.settings.write_text(servers.SMALL_STORAGE + "redis: {timeout_ms: 200}")
         self.cluster.start()
-        with Connection(self.cluster.redis_ports[0]) as connection:
+        with Reconnecting(self.cluster.redis_ports[0]) as connection:
             check_recovery(connection, 0)
             self.cluster.kill(1, 2, 3)
             unknown = check_outage(connection)

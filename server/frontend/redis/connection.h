@@ -96,6 +96,7 @@ class Connection final : public server::Poller::Watcher,
   void CheckTime(absl::Duration now);
   // Answers the commands that have arrived, and then closes.
   void EndInput();
+  Session* session() const { return session_.get(); }  // may be null
   void Close();
   // The client has the credentials that the server requires, if any.
   bool IsAuthenticated() const;

@@ -69,6 +69,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   void EndTurn();
   void WakeAll(absl::flat_hash_set<uint64_t>* ids);
   void ScheduleTimeCheck();
+  void TickFailover();
   void BeginStop();
   // A copy, because connections remove themselves when they close.
   std::vector<std::shared_ptr<Connection>> AllConnections() const;
@@ -82,6 +83,7 @@ class PollingListener final : public Listener, public Connection::Owner {
   DispatcherBackend backend_;
   std::unique_ptr<ScriptPool> pool_;
   std::unique_ptr<ScriptPool> readers_;
+  Failover failover_;
   Service services_;
   std::array<char, 64 << 10> buffer_{};
   Connection::Shared shared_;
@@ -105,6 +107,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
       readers_(MakeScriptPool(options.scripts)),
+      failover_(options.failover),
       services_(&backend_, pool_.get(),
                 CompleteEngineOptions(options.engine, options.scripts),
                 readers_.get()),
@@ -116,7 +119,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   services_.random = absl::Uniform<uint64_t>(absl::BitGen());
   services_.allow_flush = options.allow_flush;
   services_.port = options.port;
-  services_.sentinel = options.sentinel;
+  services_.failover = &failover_;
   services_.max_connections = options.max_connections;
   services_.started_at = backend_.MonotonicTime();
   services_.count_unknown = [counts = counts_](absl::string_view name) {
@@ -132,6 +135,7 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
   };
   listener_.Start(std::move(sockets));
   poller_->SetTurnEnd([this] { EndTurn(); });
+  if (options.failover.maps != nullptr) TickFailover();
   poller_->Start();
   inbox_->SetReceiver(&services_.remote_batches());
 }
@@ -147,8 +151,28 @@ PollingListener::~PollingListener() {
   readers_.reset();
 }
 
+void PollingListener::TickFailover() {
+  const std::vector<Switch> switches = failover_.Tick(stopping_);
+  if (!stopping_) poller_->After(Failover::kTick, [this] { TickFailover(); });
+  const bool drops = failover_.MustDropClients();
+  if (switches.empty() && !drops) return;
+  const absl::Duration since =
+      backend_.MonotonicTime() - Failover::kPatienceTicks * Failover::kTick;
+  for (const auto& connection : AllConnections()) {
+    Session* const session = connection->session();
+    if (session == nullptr) continue;
+    for (const Switch& one : switches) session->Announce(one);
+    if (!drops || session->client().connected_at > since) continue;
+    static server::LogLimit limit(10);
+    limit.Log(server::LogLevel::kWarn, server::EventType::kServer,
+              "closing Redis connections, because this server cannot serve");
+    connection->EndInput();
+  }
+}
+
 void PollingListener::BeginStop() {
   stopping_ = true;
+  if (!failover_.names().empty()) TickFailover();
   listener_.Stop();
   for (const auto& connection : AllConnections()) connection->EndInput();
 }

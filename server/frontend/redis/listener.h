@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "kv/net/socket.h"
 #include "server/frontend/redis/connection.h"
+#include "server/redis/failover/failover.h"
 #include "server/redis/script/script_pool.h"
 #include "server/redis/workspace/backend.h"
 #include "server/request/batch_inbox.h"
@@ -28,7 +29,7 @@ struct ListenerOptions {
   absl::Duration stop_time = absl::Seconds(10);
   uint16_t port = 0;            // for INFO
   size_t sentinel_sockets = 0;  // the last ones
-  Services::Sentinel sentinel;
+  Failover::Parts failover;
   std::shared_ptr<server::RedisCounts> counts =
       std::make_shared<server::RedisCounts>();
   std::shared_ptr<server::BatchInbox> batches =

@@ -21,6 +21,7 @@
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/script_store.h"
 #include "server/redis/commands/services.h"
+#include "server/redis/failover/failover.h"
 #include "server/redis/messages/subscriptions.h"
 #include "server/redis/protocol/arguments.h"
 #include "server/redis/queues/blocked_clients.h"
@@ -68,6 +69,9 @@ class Session final : public LocalOwner,
   // The connection has ended. Queued commands are dropped, and the output is
   // not used again. True if what the kernel has yet to send must be dropped.
   bool Detach();
+
+  // Sends +switch-master, if this is a sentinel's subscriber.
+  void Announce(const Switch& change);
 
   const ClientState& client() const { return client_; }
   // Every command has been answered.

@@ -21,6 +21,13 @@ std::string CheckSubscription(const Backend& backend, const Identity& identity,
                       : std::string(pattern.status().message());
 }
 
+// A sentinel's subscribers need no credentials, so they get little memory.
+std::string CheckSentinelTopic(const ClientState& client,
+                               const std::string& name) {
+  if (client.subscriptions() < 128 && name.size() <= 128) return "";
+  return "ERR a sentinel takes 128 subscriptions of up to 128 bytes";
+}
+
 std::string NameWithKind(TopicKind kind, absl::string_view name) {
   return absl::StrCat(kind == kPattern ? "p" : kind == kShard ? "s" : "", name);
 }
@@ -39,8 +46,10 @@ void AddConfirmation(const ClientState& client, TopicKind kind,
 }  // namespace
 
 std::string Session::CheckWhileSubscribed(const Command& command) const {
-  if (client_.subscriptions() == 0 || client_.protocol == Protocol::kResp3)
+  if (client_.subscriptions() == 0 || client_.protocol == Protocol::kResp3 ||
+      client_.asks_sentinel) {
     return "";
+  }
   const absl::string_view name = command.name;
   if (command.Has(Command::kSubscription) || name == "ping" || name == "quit" ||
       name == "reset") {
@@ -72,6 +81,7 @@ void Session::RunSubscription(Pending next) {
     Unsubscribe(std::move(arguments), kind, &reply);
     return Answer(reply.Take());
   }
+  if (client_.asks_sentinel) return Answer(Subscribe(arguments, kind));
   for (const std::string& one : arguments) {
     const std::string error =
         CheckSubscription(*services_->backend, *client_.identity, one, kind);
@@ -90,7 +100,9 @@ std::string Session::Subscribe(const Arguments& names, TopicKind kind) {
   Reply reply(client_.protocol, SIZE_MAX / 2);
   for (const std::string& name : names) {
     const std::string error =
-        services_->broker->subscriptions().Add(this, kind, name);
+        client_.asks_sentinel
+            ? CheckSentinelTopic(client_, name)
+            : services_->broker->subscriptions().Add(this, kind, name);
     if (!error.empty()) {
       reply.Error(error);
       break;
@@ -128,6 +140,27 @@ void Session::OnMessage(TopicKind kind, const std::string& topic,
   message.Bulk(channel);
   message.Bulk(payload);
   output_->Push(message.Take());
+}
+
+void Session::Announce(const Switch& change) {
+  if (!client_.asks_sentinel) return;
+  const std::string channel = "+switch-master";
+  std::vector<std::string> names = services_->failover->names();
+  if (!client_.master_name.empty() &&
+      !std::ranges::count(names, client_.master_name))
+    names.push_back(client_.master_name);
+  for (const std::string& name : names) {
+    const std::string payload =
+        absl::StrCat(name, " ", change.from.host, " ", change.from.port, " ",
+                     change.to.host, " ", change.to.port);
+    if (client_.topics[kChannel].contains(channel))
+      OnMessage(kChannel, channel, channel, payload);
+    for (const std::string& topic : client_.topics[kPattern]) {
+      if (auto pattern = Pattern::Parse(topic);
+          pattern.ok() && pattern->Matches(channel))
+        OnMessage(kPattern, topic, channel, payload);
+    }
+  }
 }
 
 void Session::OnGap() {

@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "server/frontend/redis/listener.h"
 #include "server/log/logging.h"
 #include "server/os/listen_address.h"
@@ -16,7 +17,6 @@ namespace kv739::redis {
 namespace {
 
 constexpr int kFirstRedisPort = 6379;
-constexpr int kSentinelOffset = 20'000;
 constexpr int kFirstHttpPort = 8080;
 constexpr int kMaxPosition = 1000;
 
@@ -77,6 +77,11 @@ absl::StatusOr<std::vector<Socket>> ListenOnHosts(
   return sockets;
 }
 
+bool IsAutomatic(const std::string& host) {
+  return host == "auto" || host == kEveryAddress || host == "0.0.0.0" ||
+         host == "::";
+}
+
 ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   const server::Settings& settings = *parts.settings;
   ListenerOptions options;
@@ -102,9 +107,8 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   // Leadership moves only afterwards, and a client may never read its replies.
   options.stop_time = absl::Milliseconds(settings.stop_timeout_ms) / 5;
   options.port = port;
-  options.sentinel = {parts.is_ready, settings.redis_sentinel_host == "auto"
-                                          ? ""
-                                          : settings.redis_sentinel_host};
+  options.failover = parts.failover;
+  options.failover.address.port = port;
   options.counts = parts.counts;
   options.batches = parts.batches;
   options.engine.read_replica = parts.read_replica;
@@ -126,11 +130,9 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
 std::string RedisCliCommand(const FrontEndParts& parts, uint16_t port) {
   const server::Settings& settings = *parts.settings;
   const std::string& bound = settings.redis_host;
-  const bool has_loopback = bound == "auto" || bound == kEveryAddress ||
-                            bound == "0.0.0.0" || bound == "::";
   return absl::StrCat(
-      "redis-cli", has_loopback ? "" : absl::StrCat(" -h ", bound), " -p ",
-      port,
+      "redis-cli", IsAutomatic(bound) ? "" : absl::StrCat(" -h ", bound),
+      " -p ", port,
       settings.tls_mode == "require"
           ? absl::StrCat(" --tls --cacert ", settings.tls_ca, " --askpass")
           : "");
@@ -172,6 +174,13 @@ absl::StatusOr<std::unique_ptr<FrontEnd>> FrontEnd::Start(
                     : absl::OutOfRangeError("there is no such port");
     if (more.ok()) {
       options.sentinel_sockets = more->size();
+      if (settings.redis_sentinel_host != "auto") {
+        options.failover.address.host = settings.redis_sentinel_host;
+      } else if (!IsAutomatic(settings.redis_host)) {
+        options.failover.address.host = server::LocalHostOf(more->front().fd());
+      }
+      options.failover.names = absl::StrSplit(
+          absl::StrCat(settings.redis_sentinel_names, ",", kSharedMaster), ',');
       absl::c_move(*more, std::back_inserter(*sockets));
     } else {
       server::LogWarn(server::EventType::kServer,

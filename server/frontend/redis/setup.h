@@ -12,6 +12,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "server/base/replica_values.h"
 #include "server/config/settings.h"
+#include "server/redis/failover/failover.h"
 #include "server/request/batch_inbox.h"
 #include "server/request/dispatcher.h"
 #include "server/request/redis_counts.h"
@@ -30,7 +31,7 @@ struct FrontEndParts {
   std::shared_ptr<server::BatchInbox> batches;
   server::ReplicaReader read_replica;
   std::function<bool(raft::GroupId)> leads;
-  std::function<bool()> is_ready;
+  Failover::Parts failover;
 };
 
 class Listener;

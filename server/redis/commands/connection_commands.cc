@@ -128,7 +128,8 @@ void HelloCommand(const LocalContext& context) {
       ParseHello(context.arguments, context.reply);
   if (!options) return;
   if (options->token != nullptr && !LogIn(context, *options->token)) return;
-  if (absl::IsUnauthenticated(AccessOf(context).CheckKnown(CallerOf(client)))) {
+  if (!client.asks_sentinel &&
+      absl::IsUnauthenticated(AccessOf(context).CheckKnown(CallerOf(client)))) {
     return context.reply.Error(
         "NOAUTH HELLO must be called with the client already authenticated; "
         "send AUTH TOKEN first, or HELLO 3 AUTH default TOKEN");

@@ -1,63 +1,76 @@
-// Sentinel's discovery. Each server answers that it is the master itself, under
-// any name, so a client that asks its sentinels in turn ends at a live one.
+// The commands of the sentinel port, which need no credentials. Failover
+// chooses the master.
 #include <array>
 #include <optional>
 #include <string>
-#include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/cluster/cluster_file.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/services.h"
 #include "server/redis/commands/subcommand.h"
+#include "server/redis/failover/failover.h"
 
 namespace kv739::redis {
 namespace {
 
-// None after replying with an error, which makes the client ask the next one.
-std::optional<std::string> HostIfReady(const LocalContext& context) {
-  const Services::Sentinel& sentinel = context.services.sentinel;
-  if (!sentinel.is_ready()) {
-    context.reply.Error("ERR this server is not ready; ask another sentinel");
-    return std::nullopt;
-  }
-  if (!sentinel.host.empty()) return sentinel.host;
-  return kv::Address::Parse(context.client.local_address)
-      .value_or(kv::Address())
-      .host;
+// If there is none, the connection ends without a reply. That is the only way
+// to make every client ask the next sentinel.
+std::optional<kv::Address> MasterOrClose(const LocalContext& context,
+                                         absl::string_view name) {
+  const auto local = kv::Address::Parse(context.client.local_address);
+  auto master =
+      context.services.failover->Master(name, local.ok() ? local->host : "");
+  if (master) return master;
+  context.client.closing = true;
+  context.reply = Reply(context.client.protocol);
+  return std::nullopt;
+}
+
+void AddInstance(Reply& reply, const std::string& name,
+                 const kv::Address& address, const Arguments& more) {
+  Arguments words = {"name",       name,   "ip",
+                     address.host, "port", absl::StrCat(address.port)};
+  words.insert(words.end(), more.begin(), more.end());
+  reply.Map(words.size() / 2);
+  for (const std::string& word : words) reply.Bulk(word);
 }
 
 void SentinelAddress(const LocalContext& context) {
-  const std::optional<std::string> host = HostIfReady(context);
-  if (!host) return;
+  context.client.master_name = context.arguments[2];
+  const auto master = MasterOrClose(context, context.arguments[2]);
+  if (!master) return;
   context.reply.Array(2);
-  context.reply.Bulk(*host);
-  context.reply.Bulk(absl::StrCat(context.services.port));
+  context.reply.Bulk(master->host);
+  context.reply.Bulk(absl::StrCat(master->port));
 }
 
 // SENTINEL MASTER NAME, and SENTINEL MASTERS.
 void SentinelMaster(const LocalContext& context) {
-  const std::optional<std::string> host = HostIfReady(context);
-  if (!host) return;
   const bool is_named = context.arguments.size() > 2;
-  const std::pair<const char*, std::string> fields[] = {
-      {"name", is_named ? context.arguments[2] : "mymaster"},
-      {"ip", *host},
-      {"port", absl::StrCat(context.services.port)},
-      {"flags", "master"},
-      {"role-reported", "master"},
-      {"num-slaves", "0"},
-      {"num-other-sentinels", "0"},
-      {"quorum", "1"}};
-  if (!is_named) context.reply.Array(1);
-  context.reply.Map(std::size(fields));
-  for (const auto& [name, value] : fields) {
-    context.reply.Bulk(name);
-    context.reply.Bulk(value);
+  const std::vector<std::string> names =
+      is_named ? std::vector{context.arguments[2]}
+               : context.services.failover->names();
+  if (!is_named) context.reply.Array(names.size());
+  for (const std::string& name : names) {
+    const auto master = MasterOrClose(context, name);
+    if (!master) return;
+    const size_t others = context.services.failover->OtherSentinels().size();
+    AddInstance(
+        context.reply, name, *master,
+        {"flags", "master", "role-reported", "master", "num-slaves", "0",
+         "num-other-sentinels", absl::StrCat(others), "quorum", "1"});
   }
 }
 
-void SentinelOthers(const LocalContext& context) { context.reply.Array(0); }
+void SentinelOthers(const LocalContext& context) {
+  const auto others = context.services.failover->OtherSentinels();
+  context.reply.Array(others.size());
+  for (const kv::Address& one : others)
+    AddInstance(context.reply, one.ToString(), one, {"flags", "sentinel"});
+}
+
+void SentinelReplicas(const LocalContext& context) { context.reply.Array(0); }
 
 void SentinelCommand(const LocalContext& context) {
   static constexpr std::array<Command, 6> kRows = {{
@@ -65,51 +78,69 @@ void SentinelCommand(const LocalContext& context) {
       {.name = "master", .arity = 3, .local = SentinelMaster},
       {.name = "masters", .arity = 2, .local = SentinelMaster},
       {.name = "sentinels", .arity = 3, .local = SentinelOthers},
-      {.name = "replicas", .arity = 3, .local = SentinelOthers},
-      {.name = "slaves", .arity = 3, .local = SentinelOthers},
+      {.name = "replicas", .arity = 3, .local = SentinelReplicas},
+      {.name = "slaves", .arity = 3, .local = SentinelReplicas},
   }};
   RunSubcommand(kRows, context);
 }
 
-void SentinelPing(const LocalContext& context) { context.reply.Status("PONG"); }
-
-void SentinelRole(const LocalContext& context) {
-  context.reply.Array(2);
-  context.reply.Bulk("sentinel");
-  context.reply.Array(1);
-  context.reply.Bulk("mymaster");
+void SentinelPing(const LocalContext& context) {
+  const bool has_text = context.arguments.size() > 1;
+  if (context.client.subscriptions() > 0 && !context.reply.IsResp3()) {
+    context.reply.Array(2);
+    context.reply.Bulk("pong");
+  } else if (!has_text) {
+    return context.reply.Status("PONG");
+  }
+  context.reply.Bulk(has_text ? context.arguments[1] : "");
 }
 
-// The master never changes, so no message follows.
-void SentinelSubscribe(const LocalContext& context) {
-  for (size_t n = 1; n < context.arguments.size(); ++n) {
-    context.reply.Push(3);
-    context.reply.Bulk(absl::AsciiStrToLower(context.arguments[0]));
-    context.reply.Bulk(context.arguments[n]);
-    context.reply.Count(n);
+void SentinelRole(const LocalContext& context) {
+  const auto& names = context.services.failover->names();
+  context.reply.Array(2);
+  context.reply.Bulk("sentinel");
+  context.reply.Array(names.size());
+  for (const std::string& name : names) context.reply.Bulk(name);
+}
+
+// Some clients try the next sentinel only if their greeting fails.
+void SentinelHello(const LocalContext& context) {
+  if (MasterOrClose(context, "")) FindCommand("hello")->local(context);
+}
+
+// Without credentials, these show nothing of the keys or of other clients.
+void SentinelClient(const LocalContext& context) {
+  if (!context.client.identity->sender.known.ok() &&
+      absl::EqualsIgnoreCase(context.arguments[1], "list")) {
+    return context.reply.Error("NOAUTH Authentication required.");
   }
+  FindCommand("client")->local(context);
+}
+
+void SentinelInfo(const LocalContext& context) {
+  const Arguments server = {"info", "server"};
+  FindCommand("info")->local(
+      {context.client.identity->sender.known.ok() ? context.arguments : server,
+       context.client, context.services, context.reply});
 }
 
 }  // namespace
 
 const Command* FindSentinelCommand(absl::string_view name) {
   constexpr uint16_t kOpen = Command::kBeforeAuth;
-  static constexpr std::array<Command, 5> kRows = {{
-      {.name = "sentinel",
-       .arity = -2,
-       .flags = kOpen,
-       .local = SentinelCommand},
-      {.name = "ping", .arity = -1, .flags = kOpen, .local = SentinelPing},
-      {.name = "role", .arity = 1, .flags = kOpen, .local = SentinelRole},
-      {.name = "subscribe",
-       .arity = -2,
-       .flags = kOpen,
-       .local = SentinelSubscribe},
-      {.name = "psubscribe",
-       .arity = -2,
-       .flags = kOpen,
-       .local = SentinelSubscribe},
-  }};
+  constexpr uint16_t kSubscribes = kOpen | Command::kSubscription;
+  static constexpr Command kRows[] = {
+      {"sentinel", -2, kOpen, {}, nullptr, SentinelCommand},
+      {"ping", -1, kOpen, {}, nullptr, SentinelPing},
+      {"role", 1, kOpen, {}, nullptr, SentinelRole},
+      {"hello", -1, kOpen, {}, nullptr, SentinelHello},
+      {"client", -2, kOpen, {}, nullptr, SentinelClient},
+      {"info", -1, kOpen, {}, nullptr, SentinelInfo},
+      {"subscribe", -2, kSubscribes},
+      {"psubscribe", -2, kSubscribes},
+      {"unsubscribe", -1, kSubscribes},
+      {"punsubscribe", -1, kSubscribes},
+  };
   for (const Command& row : kRows) {
     if (absl::EqualsIgnoreCase(name, row.name)) return &row;
   }

@@ -23,6 +23,7 @@ namespace kv739::redis {
 
 class BlockedClients;
 class Broker;
+class Failover;
 class Executor;   // only sessions use it
 class HandOvers;  // likewise
 class ReadBudget;
@@ -46,6 +47,7 @@ struct ClientState {
   std::array<std::set<std::string>, kTopicKinds.size()> topics;
   const char* last_command = "NULL";
   bool asks_sentinel = false;  // it has connected to that port
+  std::string master_name;     // that it has last asked for
   bool blocked = false;
   bool closing = false;  // the connection ends after the current reply
 
@@ -78,10 +80,7 @@ struct Services {
   std::function<void(Limit, absl::string_view job, absl::string_view error)>
       report_limit = [](auto...) {};
 
-  struct Sentinel {
-    std::function<bool()> is_ready = [] { return true; };  // this server
-    std::string host;  // empty: the address that the client has connected to
-  } sentinel;
+  Failover* failover = nullptr;  // set if there is a sentinel port
 
   // Sessions maintain these.
   std::map<uint64_t, const ClientState*> clients;  // by id

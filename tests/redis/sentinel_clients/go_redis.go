@@ -1,26 +1,28 @@
-// Increments a counter for each line of its input. The arguments are the ports of the sentinels.
+// A client of sentinel.py, which describes its arguments and output. This version of go-redis
+// cannot combine Sentinel with TLS.
 package main
 
 import (
 	"bufio"
 	"fmt"
-	"log"
 	"os"
+	"time"
 
 	"gopkg.in/redis.v5"
 )
 
 func main() {
-	options := redis.FailoverOptions{MasterName: "mymaster", MaxRetries: 3}
-	for _, port := range os.Args[1:] {
-		options.SentinelAddrs = append(options.SentinelAddrs, "127.0.0.1:"+port)
+	options := redis.FailoverOptions{MasterName: "mymaster", DialTimeout: 2 * time.Second,
+		ReadTimeout: 2 * time.Second}
+	for _, host := range os.Args[2:] {
+		options.SentinelAddrs = append(options.SentinelAddrs, host+":26379")
 	}
 	client := redis.NewFailoverClient(&options)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		count, err := client.Incr(lines.Text()).Result()
-		if err != nil {
-			log.Fatal(err)
+		info, err := redis.NewStringCmd("client", "info"), client.Incr("go").Err()
+		if err == nil {
+			err = client.Process(info)
 		}
-		fmt.Println(count)
+		fmt.Printf("%q %v\n", info.Val(), err)
 	}
 }

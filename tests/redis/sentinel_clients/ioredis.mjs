@@ -1,8 +1,19 @@
-// Increments a counter for each line of its input. The arguments are the ports of the sentinels.
+// A client of sentinel.py, which describes its arguments and output.
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import Redis from "ioredis";
 
-const sentinels = process.argv.slice(2).map((port) => ({ host: "127.0.0.1", port: Number(port) }));
-const redis = new Redis({ sentinels, name: "mymaster" }).on("error", () => {});
-for await (const key of createInterface(process.stdin)) console.log(await redis.incr(key));
-redis.disconnect();
+const [password, ...hosts] = process.argv.slice(2);
+const tls = password ? { ca: readFileSync("ca.crt") } : undefined;
+const redis = new Redis({
+  sentinels: hosts.map((host) => ({ host, port: 26379 })),
+  name: "mymaster",
+  failoverDetector: true,
+  connectTimeout: 2000,
+  commandTimeout: 2000,
+  ...(tls && { password, tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
+}).on("error", () => {});
+createInterface(process.stdin).on("close", () => process.exit()).on("line", async () => {
+  const answer = await redis.incr("node").then(() => redis.client("INFO")).catch(String);
+  console.log(answer.trim());
+});

@@ -1,7 +1,15 @@
-# Increments a counter for each line of its input. The arguments are the ports of the sentinels.
+# A client of sentinel.py, which describes its arguments and output.
+require "openssl"
 require "redis"
 
-sentinels = ARGV.map { |port| {host: "127.0.0.1", port: port.to_i} }
-redis = Redis.new(url: "redis://mymaster", sentinels: sentinels, reconnect_attempts: 3)
+token, *hosts = ARGV
+tls = token.empty? ? {} : {ssl: true, ssl_params: {ca_file: "ca.crt"}}
+redis = Redis.new(url: "redis://mymaster", timeout: 2, password: (token unless token.empty?),
+                  sentinels: hosts.map { |host| {host: host, port: 26379} }, **tls)
 $stdout.sync = true
-$stdin.each_line(chomp: true) { |key| puts redis.incr(key) }
+$stdin.each_line do
+  redis.incr("ruby")
+  puts redis.call("client", "info").strip
+rescue Redis::BaseError, SystemCallError, OpenSSL::SSL::SSLError => error
+  puts error.inspect
+end

@@ -300,6 +300,7 @@ TEST(Settings, PrintedSettingsParseToThemselves) {
   changed.http_host = "::";
   changed.redis_host = "::";
   changed.redis_sentinel_host = "db.example.com";
+  changed.redis_sentinel_names = "orders,jobs";
   changed.http_name = "db.example.com,db";
   changed.tls_mode = "allow";
   changed.tls_ca = changed.tls_certificate = "/etc/a file.crt";

@@ -1,0 +1,138 @@
+#include "server/redis/failover/failover.h"
+
+#include <algorithm>
+
+#include "kv/base/fields.h"
+#include "server/host/host.h"
+#include "server/os/listen_address.h"
+
+namespace kv739::redis {
+
+// It misses most replicas, and does not reach most other servers either.
+bool Failover::IsCutOff() const {
+  const auto map = parts_.maps->Get();
+  const auto vote = [this](raft::NodeId id) {
+    return parts_.neighbors->IsThere(id) ? 1 : -1;
+  };
+  int replicas = 0;
+  int others = -1;
+  for (const kv::GroupInfo& group : map->groups)
+    for (const raft::NodeId id : group.members) replicas += vote(id);
+  for (const kv::NodeInfo& node : map->nodes)
+    if (node.state != kv::NodeState::kLeft) others += vote(node.id);
+  return replicas < 0 && others <= 0;
+}
+
+void Failover::Refresh() {
+  for (const auto& [from, payload] : parts_.take_notices()) {
+    std::optional<Server> notice = kv::DecodeFields<Server>(payload);
+    if (!notice) continue;
+    // A loopback address may be that of a local proxy.
+    if (numeric_host_.empty() && !server::IsLoopbackHost(notice->receiver_host))
+      numeric_host_ = notice->receiver_host;
+    servers_[from] = *std::move(notice);
+  }
+  const server::Ability ability = parts_.ability();
+  State& own = servers_[parts_.self].state;
+  own = unready_ticks_ < kPatienceTicks ? kWasReady : kUnready;
+  if (MustDropClients()) own = kDown;
+  if (ability == server::Ability::kReady) own = kReady;
+  if (IsCutOff()) own = kDown;
+  if (stopping_ || ability == server::Ability::kStopping) own = kStopping;
+}
+
+// Without a notice, it is no sentinel, or runs an earlier release.
+Failover::State Failover::StateOf(raft::NodeId id) const {
+  const bool is_there = parts_.neighbors->IsThere(id);
+  const auto found = servers_.find(id);
+  if (found == servers_.end()) return is_there ? kUnready : kDown;
+  const bool speaks = is_there && found->second.silent_ticks < kPatienceTicks;
+  return std::min(found->second.state, speaks ? kReady : kDown);
+}
+
+// Every server is a neighbor of group 0, so all choose alike among its members.
+const Failover::Server* Failover::Best(State enough) const {
+  const auto map = parts_.maps->Get();
+  const Server* best = nullptr;
+  std::pair best_rank(kDown, true);
+  for (const auto& [id, one] : servers_) {
+    const std::pair rank(std::min(StateOf(id), enough),
+                         map->groups.front().Concerns(id));
+    if (rank <= best_rank) continue;
+    best = &one;
+    best_rank = rank;
+  }
+  return best;
+}
+
+std::optional<kv::Address> Failover::Master(absl::string_view name,
+                                            const std::string& local_host) {
+  Refresh();
+  const bool is_shared = name == kSharedMaster;
+  const Server* const best = Best(is_shared ? kWasReady : kReady);
+  if (best == nullptr) return std::nullopt;
+  if (is_shared || best->state > StateOf(parts_.self)) return best->address;
+  const auto& [host, port] = parts_.address;
+  return kv::Address{host.empty() ? local_host : host, port};
+}
+
+std::vector<kv::Address> Failover::OtherSentinels() const {
+  std::vector<kv::Address> others;
+  for (const auto& [id, one] : servers_) {
+    if (id != parts_.self && StateOf(id) > kDown)
+      others.emplace_back(one.address).port += kSentinelOffset;
+  }
+  return others;
+}
+
+std::vector<Switch> Failover::Tick(bool stopping) {
+  const auto count = [](int& ticks, bool holds) {
+    return ticks = holds ? std::min(ticks + 1, kPatienceTicks) : 0;
+  };
+  const auto map = parts_.maps->Get();
+  const server::Ability ability = parts_.ability();
+  stopping_ = stopping;
+  count(unready_ticks_, ability != server::Ability::kReady);
+  count(unable_ticks_, IsCutOff() || (ability == server::Ability::kUnable &&
+                                      map->nodes.size() > 1));
+  const kv::NodeInfo* const self = map->FindNode(parts_.self);
+  if (names().empty() || self == nullptr) return {};
+  Refresh();
+  std::erase_if(servers_, [&](const auto& one) {
+    const raft::NodeId id = one.first;
+    return id != self->id &&
+           !(parts_.neighbors->IsPermanent(id) && map->FindNode(id));
+  });
+  Server& own = servers_[parts_.self];
+  own.address = parts_.address;
+  if (own.address.host.empty()) {
+    const bool is_name = !ResolveHostPort(self->address.ToString(), true).ok();
+    own.address.host =
+        is_name && !numeric_host_.empty() ? numeric_host_ : self->address.host;
+  }
+  for (auto& [id, one] : servers_) count(one.silent_ticks, id != parts_.self);
+  const Server* const best = Best(kWasReady);
+  std::vector<Switch> switches;
+  for (const kv::NodeInfo& node : map->nodes) {
+    if (parts_.transport->Connected(node.id) &&
+        parts_.neighbors->IsPermanent(node.id)) {
+      own.receiver_host = parts_.transport->RemoteHost(node.id);
+      parts_.transport->SendToNode(
+          node.id, {server::NodeMessage::Kind::kPulse,
+                    server::kNoticePrefix + kv::EncodeFields(own)});
+    }
+    const State state = StateOf(node.id);
+    if (state > kDown) lost_ticks_[node.id] = 0;
+    if (state > kDown || !lost_ticks_.contains(node.id)) continue;
+    const bool is_sure =
+        count(lost_ticks_[node.id], true) > kConfirmTicks || state == kStopping;
+    if (!is_sure || best == nullptr || best->state != kReady) continue;
+    lost_ticks_.erase(node.id);
+    switches.push_back({{node.address.host, own.address.port}, best->address});
+    if (servers_.contains(node.id))
+      switches.back().from = servers_[node.id].address;
+  }
+  return switches;
+}
+
+}  // namespace kv739::redis

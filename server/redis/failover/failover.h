@@ -1,0 +1,88 @@
+// Decides which server Redis clients should use, and when they must leave one.
+// See "Failover" in docs/internals/redis.md. Threads: the listener's.
+#ifndef KV739_SERVER_REDIS_FAILOVER_FAILOVER_H_
+#define KV739_SERVER_REDIS_FAILOVER_FAILOVER_H_
+
+#include <functional>
+#include <map>
+
+#include "server/membership/neighbors.h"
+#include "server/metrics/readiness.h"
+
+namespace kv739::redis {
+
+inline constexpr int kSentinelOffset = 20'000;  // from the Redis port
+// The master name for which all sentinels name the same server.
+inline constexpr char kSharedMaster[] = "kv739-shared";
+
+struct Switch {
+  kv::Address from, to;
+};
+
+class Failover {
+ public:
+  static constexpr absl::Duration kTick = absl::Milliseconds(500);
+  // Shorter trouble, such as an election, moves no client that is connected.
+  static constexpr int kPatienceTicks = 8;
+  // A sentinel that loses a peer has this long to find itself cut off instead.
+  static constexpr int kConfirmTicks = 3;
+
+  struct Parts {
+    raft::NodeId self;
+    const server::MapHolder* maps = nullptr;
+    const server::Neighbors* neighbors = nullptr;
+    server::Transport* transport = nullptr;
+    std::function<server::Ability()> ability;
+    std::function<std::map<raft::NodeId, std::string>()> take_notices;
+    kv::Address address;             // for clients; an empty host is automatic
+    std::vector<std::string> names;  // of masters; empty: this is no sentinel
+  };
+  explicit Failover(Parts parts) : parts_(std::move(parts)) {}
+
+  // Returns what subscribers must be told. It precedes the other calls.
+  std::vector<Switch> Tick(bool stopping);
+  bool MustDropClients() const { return unable_ticks_ >= kPatienceTicks; }
+  // None if no known server can serve. The client has reached `local_host`.
+  std::optional<kv::Address> Master(absl::string_view name,
+                                    const std::string& local_host);
+  std::vector<kv::Address> OtherSentinels() const;
+  const std::vector<std::string>& names() const { return parts_.names; }
+
+ private:
+  // From the worst master to the best. The numbers are on the wire.
+  enum State : uint8_t {
+    kStopping,
+    kDown,
+    kUnready,
+    kWasReady,
+    kReady,
+    kLast = kReady
+  };
+  struct Server {
+    State state = kUnready;
+    kv::Address address;           // for Redis clients
+    std::string receiver_host;     // as that server sees this one
+    static auto Fields(auto& s) {  // its notice
+      return std::tie(s.state, s.address.host, s.address.port, s.receiver_host);
+    }
+    int silent_ticks = 0;
+  };
+
+  bool IsCutOff() const;
+  void Refresh();
+  State StateOf(raft::NodeId id) const;
+  // States above `enough` count as equal. Null if all servers are down.
+  const Server* Best(State enough) const;
+
+  const Parts parts_;
+  std::map<raft::NodeId, Server> servers_;  // the sentinels, including this one
+  std::map<raft::NodeId, int> lost_ticks_;  // until the loss is announced
+  std::string numeric_host_;                // of this server, as a peer sees it
+  int unready_ticks_ = kPatienceTicks;
+  int unable_ticks_ = 0;
+  bool stopping_ = false;
+};
+
+}  // namespace kv739::redis
+
+#endif  // KV739_SERVER_REDIS_FAILOVER_FAILOVER_H_
