@@ -29,7 +29,11 @@ redis: {sentinel: true, sentinel_names: [mymaster, orders], remote_writes: true}
 server.allow_remote_admin: true
 raft.election_timeout_ticks: 50
 """
-TLS = "tls: {mode: require, ca: ca.crt, certificate: 10.75.0.1.crt, key: 10.75.0.1.key}\n"
+# As in the Helm chart, with a shorter delay.
+TLS = """\
+tls: {mode: require, ca: ca.crt, certificate: 10.75.0.1.crt, key: 10.75.0.1.key}
+server.stop_delay_ms: 3000
+"""
 
 Client = subprocess.Popen[str]
 
@@ -125,8 +129,10 @@ class Protocol(OnHosts):
         own.call("PSUBSCRIBE", "+s*")
         self.stop()
         for subscriber in (own, sentinel):
-            self.assertEqual(subscriber.read(), [b"pmessage", b"+s*", b"+switch-master",
-                                                 f"mymaster {first} 6379 {second} 6379".encode()])
+            self.assertEqual(
+                [b" ".join(subscriber.read()).decode() for _ in range(6)][2:4],
+                [f"pmessage +s* +sdown master mymaster {first} 6379",
+                 f"pmessage +s* +switch-master mymaster {first} 6379 {second} 6379"])
         fixture.wait_for("a write", lambda: client.call("SET", "a", 1) == resp.OK)
 
         self.cluster.kill(f"{second}:50051")

@@ -46,10 +46,9 @@ void AddConfirmation(const ClientState& client, TopicKind kind,
 }  // namespace
 
 std::string Session::CheckWhileSubscribed(const Command& command) const {
-  if (client_.subscriptions() == 0 || client_.protocol == Protocol::kResp3 ||
-      client_.asks_sentinel) {
+  if (client_.asks_sentinel) return "";
+  if (client_.subscriptions() == 0 || client_.protocol == Protocol::kResp3)
     return "";
-  }
   const absl::string_view name = command.name;
   if (command.Has(Command::kSubscription) || name == "ping" || name == "quit" ||
       name == "reset") {
@@ -144,22 +143,23 @@ void Session::OnMessage(TopicKind kind, const std::string& topic,
 
 void Session::Announce(const Switch& change) {
   if (!client_.asks_sentinel) return;
-  const std::string channel = "+switch-master";
-  std::vector<std::string> names = services_->failover->names();
-  if (!client_.master_name.empty() &&
-      !std::ranges::count(names, client_.master_name))
-    names.push_back(client_.master_name);
-  for (const std::string& name : names) {
-    const std::string payload =
-        absl::StrCat(name, " ", change.from.host, " ", change.from.port, " ",
-                     change.to.host, " ", change.to.port);
+  const auto publish = [this](const char* channel, const std::string& text) {
     if (client_.topics[kChannel].contains(channel))
-      OnMessage(kChannel, channel, channel, payload);
+      OnMessage(kChannel, channel, channel, text);
     for (const std::string& topic : client_.topics[kPattern]) {
-      if (auto pattern = Pattern::Parse(topic);
-          pattern.ok() && pattern->Matches(channel))
-        OnMessage(kPattern, topic, channel, payload);
+      if (auto glob = Pattern::Parse(topic);
+          glob.ok() && glob->Matches(channel))
+        OnMessage(kPattern, topic, channel, text);
     }
+  };
+  const auto& listed = services_->failover->names();
+  std::set<std::string> names(listed.begin(), listed.end());
+  if (!client_.master_name.empty()) names.insert(client_.master_name);
+  const auto& [from, to] = change;
+  for (const std::string& name : names) {
+    const std::string lost = absl::StrCat(name, " ", from.host, " ", from.port);
+    publish("+sdown", "master " + lost);
+    publish("+switch-master", absl::StrCat(lost, " ", to.host, " ", to.port));
   }
 }
 

@@ -8,6 +8,7 @@ const [password, ...hosts] = process.argv.slice(2);
 const socket = { connectTimeout: 2000, ...(password && { tls: true, ca: readFileSync("ca.crt") }) };
 const redis = await createSentinel({
   name: "mymaster",
+  scanInterval: 5000, // it subscribes at only one sentinel, whose host may vanish
   sentinelRootNodes: hosts.map((host) => ({ host, port: 26379 })),
   nodeClientOptions: { socket, password: password || undefined },
   sentinelClientOptions: { socket },
