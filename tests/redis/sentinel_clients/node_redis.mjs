@@ -5,10 +5,10 @@ import { setTimeout } from "node:timers/promises";
 import { createSentinel } from "redis";
 
 const [password, ...hosts] = process.argv.slice(2);
-const socket = { connectTimeout: 2000, ...(password && { tls: true, ca: readFileSync("ca.crt") }) };
+const socket = { connectTimeout: 1000, ...(password && { tls: true, ca: readFileSync("ca.crt") }) };
 const redis = await createSentinel({
   name: "mymaster",
-  scanInterval: 5000, // it subscribes at only one sentinel, whose host may vanish
+  scanInterval: 3000, // it subscribes at only one sentinel, whose host may vanish
   sentinelRootNodes: hosts.map((host) => ({ host, port: 26379 })),
   nodeClientOptions: { socket, password: password || undefined },
   sentinelClientOptions: { socket },
