@@ -70,7 +70,7 @@ class Session final : public LocalOwner,
   // not used again. True if what the kernel has yet to send must be dropped.
   bool Detach();
 
-  // Sends +switch-master, if this is a sentinel's subscriber.
+  // Sends its events, if this is a subscriber of the sentinel.
   void Announce(const Switch& change);
 
   const ClientState& client() const { return client_; }
