@@ -21,6 +21,13 @@ std::string CheckSubscription(const Backend& backend, const Identity& identity,
                       : std::string(pattern.status().message());
 }
 
+// A sentinel's subscribers need no credentials, so they get little memory.
+std::string CheckSentinelTopic(const ClientState& client,
+                               const std::string& name) {
+  if (client.subscriptions() < 128 && name.size() <= 128) return "";
+  return "ERR a sentinel takes 128 subscriptions of up to 128 bytes";
+}
+
 std::string NameWithKind(TopicKind kind, absl::string_view name) {
   return absl::StrCat(kind == kPattern ? "p" : kind == kShard ? "s" : "", name);
 }
@@ -39,6 +46,7 @@ void AddConfirmation(const ClientState& client, TopicKind kind,
 }  // namespace
 
 std::string Session::CheckWhileSubscribed(const Command& command) const {
+  if (client_.asks_sentinel) return "";
   if (client_.subscriptions() == 0 || client_.protocol == Protocol::kResp3)
     return "";
   const absl::string_view name = command.name;
@@ -72,6 +80,7 @@ void Session::RunSubscription(Pending next) {
     Unsubscribe(std::move(arguments), kind, &reply);
     return Answer(reply.Take());
   }
+  if (client_.asks_sentinel) return Answer(Subscribe(arguments, kind));
   for (const std::string& one : arguments) {
     const std::string error =
         CheckSubscription(*services_->backend, *client_.identity, one, kind);
@@ -90,7 +99,9 @@ std::string Session::Subscribe(const Arguments& names, TopicKind kind) {
   Reply reply(client_.protocol, SIZE_MAX / 2);
   for (const std::string& name : names) {
     const std::string error =
-        services_->broker->subscriptions().Add(this, kind, name);
+        client_.asks_sentinel
+            ? CheckSentinelTopic(client_, name)
+            : services_->broker->subscriptions().Add(this, kind, name);
     if (!error.empty()) {
       reply.Error(error);
       break;
@@ -128,6 +139,28 @@ void Session::OnMessage(TopicKind kind, const std::string& topic,
   message.Bulk(channel);
   message.Bulk(payload);
   output_->Push(message.Take());
+}
+
+void Session::Announce(const Switch& change) {
+  if (!client_.asks_sentinel) return;
+  const auto publish = [this](const char* channel, const std::string& text) {
+    if (client_.topics[kChannel].contains(channel))
+      OnMessage(kChannel, channel, channel, text);
+    for (const std::string& topic : client_.topics[kPattern]) {
+      if (auto glob = Pattern::Parse(topic);
+          glob.ok() && glob->Matches(channel))
+        OnMessage(kPattern, topic, channel, text);
+    }
+  };
+  const auto& listed = services_->failover->names();
+  std::set<std::string> names(listed.begin(), listed.end());
+  if (!client_.master_name.empty()) names.insert(client_.master_name);
+  const auto& [from, to] = change;
+  for (const std::string& name : names) {
+    const std::string lost = absl::StrCat(name, " ", from.host, " ", from.port);
+    publish("+sdown", "master " + lost);
+    publish("+switch-master", absl::StrCat(lost, " ", to.host, " ", to.port));
+  }
 }
 
 void Session::OnGap() {
