@@ -222,7 +222,7 @@ groups:
         expr: sum by (job, limit) (increase(kv739_redis_limit_errors_total[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Redis scripts or transactions end at their {{ $labels.limit }} limit, which can stop a job queue"
+          summary: "Redis commands or scripts end at their {{ $labels.limit }} limit, which can stop a job queue"
           runbook: docs/operating/runbooks.md#kv739scriptatlimit
 
       # The leader of group 0 exports these. A new leader counts again within seconds.

@@ -251,7 +251,8 @@ absl::Status KeyWriter::CollectPage(
 void KeyWriter::NoteCollection(absl::string_view key, const StoredValue& old,
                                const StoredValue& value) {
   if (collection_changes_ == nullptr) return;
-  if (IsCollection(value.type)) collection_changes_->written.emplace_back(key);
+  if (IsCollection(old.type) || IsCollection(value.type))
+    collection_changes_->written.emplace_back(key);
   const uint64_t id = PageIdOf(old.type, old.bytes);
   if (id == 0 || id == PageIdOf(value.type, value.bytes)) return;
   std::string& start = collection_changes_->dropped.emplace_back(

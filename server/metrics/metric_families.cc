@@ -712,7 +712,7 @@ void Builder::Redis(const RedisCounts& counts) {
     family.Add({{"command", name}}, static_cast<double>(count));
   }
   Family limits(&out_, MetricType::Counter, "kv739_redis_limit_errors_total",
-                "Redis scripts and transactions that have ended at a limit.");
+                "Redis commands and scripts that have ended at a limit.");
   for (size_t n = 0; n < RedisCounts::kLimits.size(); ++n) {
     limits.Add({{"limit", RedisCounts::kLimits[n]}},
                static_cast<double>(counts.limit_errors[n].load()));

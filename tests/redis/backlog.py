@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Large scripts and transactions on real servers with default settings."""
 
+import hashlib
 import itertools
 import threading
 import urllib.request
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import fixture
 import resp
+import servers
 from fixture import OPTIONS, wait_for
 
 # They have the shapes of Laravel's script for due jobs, and of BullMQ's drain().
@@ -50,6 +52,16 @@ class Backlog(fixture.Case):
     def connect(self, server: int) -> resp.Connection:
         return self.enterContext(resp.Connection(self.cluster.redis_ports[server]))
 
+    def restart_with_full_disks(self, more: str = "") -> resp.Connection:
+        self.cluster.kill(0, 1, 2)
+        self.cluster.settings.write_text(
+            f"{self.cluster.settings.read_text()}{more}storage.disk_reserve_bytes: 1024GiB\n")
+        for n, port in enumerate(self.cluster.redis_ports):
+            self.cluster.launch(n).wait_for_redis(port)
+        client = self.connect(0)
+        wait_for("a full disk", lambda: "OOM" in repr(client.call("SET", "k", 1)))
+        return client
+
     def test_due_jobs_move_at_once_while_others_work(self) -> None:
         client, jobs = self.start(), OPTIONS.jobs
         add_due_jobs(client, "due", jobs)
@@ -83,6 +95,27 @@ class Backlog(fixture.Case):
         self.assertEqual(client.call("LLEN", "paused"), jobs + producer.result())
         self.assertEqual(client.call("LINDEX", "paused", -1), b"%01000d" % (jobs - 1))
 
+    def test_a_long_command_gets_its_turn_beside_producers(self) -> None:
+        client, entries = self.start(), OPTIONS.jobs * 15
+        client.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
+        fill = ("for n = 1, 10000 do redis.call('xadd', KEYS[1], '*', 'f', 'v') end "
+                "redis.call('xreadgroup', 'group', 'g', 'c', 'streams', KEYS[1], '>') return 1")
+        for _ in range(entries // 10_000):
+            self.assertEqual(client.call("EVAL", fill, 1, "s"), 1)
+        done = threading.Event()
+
+        def produce(other: resp.Connection) -> None:
+            while not done.wait(0.005):
+                self.assertIsInstance(other.call("XADD", "s", "*", "f", "v"), bytes)
+
+        with ThreadPoolExecutor() as pool:
+            producers = pool.map(produce, [self.connect(n) for n in range(3)])
+            try:
+                self.assertEqual(client.call("XGROUP", "DELCONSUMER", "s", "g", "c"), entries)
+            finally:
+                done.set()
+        list(producers)
+
     def test_an_exec_and_a_script_use_many_keys(self) -> None:
         client, keys = self.start(), OPTIONS.jobs * 5 // 2
         commands = [("SET", f"key:{n}", b"%0540d" % n) for n in range(keys)]
@@ -115,14 +148,51 @@ class Backlog(fixture.Case):
 
     def test_a_full_disk_accepts_a_script_that_only_removes(self) -> None:
         add_waiting_jobs(self.start(), OPTIONS.jobs)
-        self.cluster.kill(0, 1, 2)
-        self.cluster.settings.write_text("storage.disk_reserve_bytes: 1024GiB\n")
-        for n, port in enumerate(self.cluster.redis_ports):
-            self.cluster.launch(n).wait_for_redis(port)
-        client = self.connect(0)
-        wait_for("a full disk", lambda: "OOM" in repr(client.call("SET", "k", 1)))
+        client = self.restart_with_full_disks()
         self.assertEqual(client.call("EVAL", DRAIN, 1, "wait"), OPTIONS.jobs)
         self.assertEqual(client.call("EXISTS", "wait", "job:0"), 0)
+
+    def test_a_group_drains_a_backlog_that_exceeds_a_reply_on_a_full_disk(self) -> None:
+        client = self.start(servers.PATIENT)
+        client.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
+        ids = [client.call("XADD", "s", "*", "f", b"x" * 1_000_000) for _ in range(70)]
+        client = self.restart_with_full_disks()
+        for words in (("XREAD", "STREAMS", "s"), ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s")):
+            read = [b"0"]
+            for _ in range(2):
+                entries = client.call(*words, read[-1] if words[0] == "XREAD" else ">")[0][1]
+                read += (entry[0] for entry in entries)
+            self.assertEqual(read[1:], ids)
+        self.assertEqual(client.call("XCLAIM", "s", "g", "d", 0, ids[0], "JUSTID"), ids[:1])
+        self.assertEqual(client.call("XAUTOCLAIM", "s", "g", "e", 0, 0, "JUSTID")[1], ids)
+        self.assertEqual(client.pipeline(("XACK", "s", "g", *ids), ("XDEL", "s", *ids)), [70, 70])
+
+    def test_one_del_takes_values_of_any_size_on_a_full_disk(self) -> None:
+        client, keys = self.start(servers.PATIENT), [f"large:{n}" for n in range(70)]
+        for key in keys:
+            self.assertEqual(client.call("SET", key, b"x" * 1_000_000), resp.OK)
+        client = self.restart_with_full_disks("redis.transaction_bytes: 16MiB\n")
+        self.assertEqual(client.call("EXISTS", *keys), 70)
+        self.assertEqual(client.call("DEL", "missing", *keys), 70)
+        self.assertEqual(client.call("EXISTS", *keys), 0)
+
+    def test_a_long_script_is_logged_and_any_server_kills_it(self) -> None:
+        self.start(servers.PATIENT.replace("10000", "60000"))
+        leader = self.cluster.leaders()[0]
+        client, writer, operator = (self.connect((leader + n) % 3) for n in (1, 1, 2))
+        self.assertEqual(operator.call("SCRIPT", "KILL").code, "NOTBUSY")
+        script = b"redis.call('incr', KEYS[1]) while true do end"
+        client.call("SCRIPT", "LOAD", script)
+        client.send(resp.encode("HDEL", "key", "f") + resp.encode("EVAL", script, 1, "key"))
+        self.cluster.servers[self.cluster.address(leader)].says(
+            f"script {hashlib.sha1(script).hexdigest()} on the key key of the client "
+            f"127.0.0.1:{client.socket.getsockname()[1]} has run for 5s")
+        writer.send(resp.encode("DEL", "key"))
+        self.assertEqual(operator.call("SCRIPT", "KILL"), resp.OK)
+        self.assertEqual(client.read(), 0)
+        self.assertIn("Script killed by user", client.read().text)
+        self.assertEqual(writer.read(), 0)
+        self.assertEqual(operator.call("SCRIPT", "KILL").code, "NOTBUSY")
 
     def test_a_limit_is_named_logged_and_counted(self) -> None:
         self.start("redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "

@@ -2,6 +2,8 @@
 """The Redis port of a real server: when it opens, TLS, credentials, metrics and shutdown."""
 
 import contextlib
+import fnmatch
+import re
 import signal
 import socket
 import ssl
@@ -82,6 +84,24 @@ class Plain(Case):
         self.assertTrue(children)
         self.process.stop(signal.SIGKILL)
         fixture.wait_for("the Lua processes to end", lambda: not any(map(is_running, children)))
+
+    def test_info_has_the_peak_of_memory(self) -> None:
+        self.start()
+        self.assertRegex(self.connect().call("INFO", "memory"),
+                         rb"used_memory_peak_human:[\d.]+M\r\nused_memory_peak_perc:[\d.]+%")
+
+    def test_the_guide_names_every_missing_command(self) -> None:
+        self.start()
+        with servers.redis() as port, Connection(port) as redis:
+            if b"redis_version:7.0." not in redis.call("INFO", "server"):
+                self.skipTest("it needs the commands of Redis 7.0")
+            theirs, ours = ({row[0].decode().upper() for row in one.call("COMMAND")}
+                            for one in (redis, self.connect()))
+        guide = (fixture.ROOT / "docs/guides/redis.md").read_text()
+        table = guide.split("### What is left out")[1].split("\n#")[0]
+        names = re.findall(r"`([A-Z_*-]+)`", "".join(re.findall(r"(?m)^\|[^|]*", table)))
+        self.assertEqual({one for name in names for one in fnmatch.filter(theirs, name)},
+                         theirs - ours)
 
     def test_scripts_can_be_turned_off(self) -> None:
         self.start("redis: {timeout_ms: 30000, scripts: false}\n")
@@ -222,6 +242,17 @@ class WithTls(Case):
         self.admin("token", "remove", "app")
         self.assert_error(fixture.wait_for("the token to stop working", lambda: (
             (reply := app.call("GET", "app/k")) != value and reply)), "^NOAUTH")
+
+    def test_a_user_with_a_prefix_kills_no_script_of_another(self) -> None:
+        self.make_certificates()
+        self.start(TLS % "require" + "redis: {timeout_ms: 30000, script_timeout_ms: 60000}\n")
+        app, reader, other = self.connect_tls(), self.connect_tls("ann"), self.connect_tls("ann")
+        app.call("AUTH", self.admin("token", "add", "app", "--role", "writer", "--prefix", "app/"))
+        reader.send(resp.encode("EVAL_RO", "while true do end", 0))
+        self.process.says("(ann) has run for 5s")
+        self.assert_error(app.call("SCRIPT", "KILL"), "^NOTBUSY")
+        self.assertEqual(other.call("SCRIPT", "KILL"), OK)
+        self.assert_error(reader.read(), "Script killed by user")
 
     def test_allowed_behind_a_proxy(self) -> None:
         self.make_certificates()

@@ -171,6 +171,15 @@ class Queues(ThreeGroups):
         self.assertEqual(events.read(), [[b"events", [[b"5-1", [b"f", b"v"]]]]])
         self.assertEqual(observer.call("LRANGE", "kept", 0, -1), [b"c"])
 
+    def test_a_consumer_learns_before_its_next_poll_that_its_stream_is_gone(self) -> None:
+        client = self.connect(0)
+        for n, (name, *rest) in enumerate((("DEL",), ("PEXPIRE", 1), ("SET", "v"))):
+            client.call("XGROUP", "CREATE", f"gone:{n}", "g", "$", "MKSTREAM")
+            consumer = self.block(1, "XREADGROUP", "GROUP", "g", "c", "BLOCK", 4500,
+                                  "STREAMS", f"gone:{n}", ">")
+            client.call(name, f"gone:{n}", *rest)
+            self.assertIsInstance(consumer.read(), resp.Error, name)
+
     def test_subscribers_get_all_messages_in_one_order(self) -> None:
         exact, pattern, client = self.connect(1), self.connect(2), self.connect(3)
         self.assertEqual(exact.call("SUBSCRIBE", "news"), [b"subscribe", b"news", 1])

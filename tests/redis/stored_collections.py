@@ -88,6 +88,16 @@ class StoredCollections(unittest.TestCase):
         self.assertIn("jsonl", self.cluster.kv739("export", "--format", "csv", "--prefix", "c/list",
                                                   may_fail=True).stderr)
 
+    def test_import_warns_of_a_group_without_its_element(self) -> None:
+        self.addCleanup(self.client.call, "DEL", "typo")
+        (self.cluster.home / "typo.jsonl").write_text(json.dumps({
+            "key": "typo", "type": "stream", "offset": 0, "last_id": "0-0", "elements": [
+                ["consumer", "new", "c", "1"], ["consumer", "old", "c", "1"],
+                ["group", "new", "0-0", "0"]]}) + "\n")
+        notes = self.cluster.kv739("import", "typo.jsonl").stderr
+        self.assertRegex(notes, r"for its group \W?old")
+        self.assertEqual(notes.count("for its group"), 1)
+
     def test_a_backup_has_the_pages_of_its_base_and_of_later_changes(self) -> None:
         self.clear()
         self.client.call("SADD", "c/set", b"0\xff", b"1\xff" + b"." * 100, b"6\xff" + b"." * 600)

@@ -48,7 +48,8 @@ class SimScriptPool::Thread final : public redis::ScriptRunner,
     WaitForTurn(true);
     return !stopping_;
   }
-  absl::Status Evaluate(absl::string_view request, Handler handler) override {
+  absl::Status Evaluate(absl::string_view request, Handler handler,
+                        absl::FunctionRef<bool()> /*may_run*/) override {
     std::optional<std::string> answer;
     redis::ServeScriptPass(request, this,
                            [&](redis::ScriptMessageKind kind,

@@ -203,7 +203,8 @@ class Importer {
   InputCounts read_;
   // The key, type and offset with which a collection continues.
   std::optional<std::tuple<std::string, kv::ValueType, uint64_t>> expected_;
-  kv::StreamId last_id_;  // of the stream that continues
+  kv::StreamId last_id_;                // of the stream that continues
+  std::map<std::string, bool> groups_;  // likewise: whether each is defined
   // The problems of those with several records, by key.
   std::map<std::string, std::string> bad_collections_;
   transfer::WriteCounts written_;
@@ -555,13 +556,25 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
   }
   if (record.type == kv::ValueType::kStream) {
     if (record.offset == 0) last_id_ = {};
+    if (record.offset == 0) groups_.clear();
     for (const kv::Element& element : record.elements) {
-      if (kv::IsStateElement(element)) continue;
+      if (kv::IsStateElement(element)) {
+        if (element[0] != "counts")
+          groups_[element[1]] |= element[0] == "group";
+        continue;
+      }
       const auto id = kv::StreamId::Parse(element[0]).value_or(kv::StreamId());
       if (id <= std::exchange(last_id_, id)) {
         if (record.offset > 0) expected_ = expected;  // it stays incomplete
         return "the ids of a stream must increase, and be above 0-0";
       }
+    }
+    for (const auto& [name, is_defined] : groups_) {
+      if (is_defined || record.more || !PassCounts()) continue;
+      ShowNote(absl::StrCat("the stream ", transfer::Excerpt(record.key),
+                            " has no \"group\" element for its group ",
+                            transfer::Excerpt(name),
+                            ", which therefore starts at 0-0; check the name"));
     }
   } else if (kv::IsCollection(record.type) && record.offset == 0 &&
              record.elements.empty()) {

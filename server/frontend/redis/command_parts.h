@@ -20,6 +20,7 @@ class PartReplies {
  public:
   void Add(absl::string_view reply, bool writes, size_t limit);
   std::string Take(size_t limit);
+  bool failed() const { return !error_.empty(); }
 
  private:
   bool partly_written_ = false;

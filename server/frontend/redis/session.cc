@@ -309,6 +309,7 @@ void Session::RunInCluster(Pending next) {
 void Session::Resume(std::string reply) {
   waiting_ = false;
   if (output_ == nullptr) return;
+  ReportLimit(reply);
   if (absl::StartsWith(reply, "-UNAVAILABLE") ||
       absl::StartsWith(reply, "-UNKNOWN")) {
     doomed_ = queue_.size();
@@ -317,8 +318,16 @@ void Session::Resume(std::string reply) {
   if (!advancing_) OnProgress();
 }
 
+void Session::ReportLimit(absl::string_view reply) const {
+  if (!NamesLimit(reply) || !IsAuthenticated()) return;
+  services_->report_limit(
+      Limit::kSize, multi_.active ? "a Redis transaction" : "a Redis command",
+      Excerpt(absl::StripPrefix(reply, "-ERR ")));
+}
+
 // Behind jobs, a reply has to wait for theirs.
 void Session::Answer(std::string reply) {
+  ReportLimit(reply);
   if (jobs_.empty()) return output_->Add(std::move(reply));
   AddJob({.reply = std::move(reply)});
 }
@@ -358,7 +367,9 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
     const size_t limit = services_->options.max_command_bytes;
     parts_.Add(reply, job.calls[0].may_write, limit);
     if (job.kind == Job::Kind::kPart) return;
+    const bool is_reported = parts_.failed();
     reply = parts_.Take(limit);
+    if (!is_reported) ReportLimit(reply);
   } else if (reply[0] == '-' && job.kind == Job::Kind::kExec) {
     reply = FailedExec(job.calls.size(), std::move(reply));
   } else if (reply[0] == '-' && !job.calls.empty() &&

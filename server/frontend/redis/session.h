@@ -98,6 +98,7 @@ class Session final : public LocalOwner,
     std::vector<Attempt::Key> keys;
     absl::Duration deadline;
     std::string timeout_reply;
+    bool has_tried = false;  // all its keys; until then it cannot time out
   };
 
   void OnReply(const Job& job, std::string reply, bool gave_up) override;
@@ -125,6 +126,7 @@ class Session final : public LocalOwner,
   void AnswerStatus(absl::string_view status);
   void AddJob(Job job);
   void Resume(std::string reply);
+  void ReportLimit(absl::string_view reply) const;  // if it names one
 
   // In session_multi.cc.
   void RunTransactionCommand(const Pending& next, bool doomed);

@@ -53,6 +53,7 @@ std::optional<std::string> Session::OnAttempt(std::string reply, bool gave_up) {
   }
   if (!failed) {
     blocking_->keys = attempt->awaited;
+    blocking_->has_tried = attempt->passed.empty();
     blocking_->deadline =
         attempt->timeout_ms == 0
             ? absl::InfiniteDuration()
@@ -64,7 +65,7 @@ std::optional<std::string> Session::OnAttempt(std::string reply, bool gave_up) {
   const bool waits =
       !blocking_->keys.empty() &&
       (!failed || (gave_up && absl::StartsWith(reply, "-UNAVAILABLE")));
-  if (!waits || (!input_ended_ &&
+  if (!waits || (!input_ended_ && blocking_->has_tried &&
                  services_->backend->MonotonicTime() >= blocking_->deadline)) {
     EndBlocking();
     return reply;
@@ -84,7 +85,7 @@ std::optional<std::string> Session::OnAttempt(std::string reply, bool gave_up) {
 
 void Session::OnWake(bool timed_out) {
   const std::shared_ptr<Session> self = shared_from_this();
-  if (timed_out) {
+  if (timed_out && blocking_->has_tried) {
     std::string reply = std::move(blocking_->timeout_reply);
     started_bytes_ = 0;
     EndBlocking();
@@ -92,6 +93,7 @@ void Session::OnWake(bool timed_out) {
   }
   waiting_ = false;
   Authenticate();
+  blocking_->has_tried = true;  // even if the attempt fails
   AddAttempt({}, /*is_first=*/false);
   submitted_ = 1;
   services_->executor->Submit(self, std::exchange(jobs_, {}));

@@ -48,11 +48,10 @@ void Session::Queue(Pending next) {
   const size_t max_bytes = services_->options.transaction_bytes + (4 << 20);
   if (multi_.queued.size() == max_commands ||
       multi_.bytes + next.bytes > max_bytes) {
-    const std::string error =
-        absl::StrCat("MULTI takes at most ", max_commands, " commands and ",
-                     max_bytes >> 20, " MiB; see redis.transaction_bytes");
-    services_->report_limit(Limit::kSize, "a Redis transaction", error);
-    return Reject(command, "ERR " + error);
+    return Reject(
+        command,
+        absl::StrCat("ERR MULTI takes at most ", max_commands, " commands and ",
+                     max_bytes >> 20, " MiB; see redis.transaction_bytes"));
   }
   if (!multi_.rejected) {
     multi_.bytes += next.bytes;

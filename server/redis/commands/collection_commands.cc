@@ -14,6 +14,8 @@ namespace {
 // As in Redis, a scan returns a small collection at once.
 constexpr uint64_t kSmallCollection = 128;
 constexpr int64_t kMaxSample = 1'000'000;
+constexpr char kSampleTooLarge[] =
+    "ERR value is out of range; the limit is 1000000";
 
 }  // namespace
 
@@ -38,9 +40,9 @@ void ReplyWithSize(KeyContext& c, ValueType type) {
     c.reply().Count(all->size());
 }
 
-void ArrayReply::Finish() {
-  c_.reply().Array(count_);
-  c_.reply().Encoded(Take());
+void ArrayReply::Finish(Reply& whole) {
+  whole.Array(count_);
+  whole.Encoded(Take());
 }
 
 bool ReadCursor(const KeyContext& c, uint64_t* cursor) {
@@ -83,11 +85,16 @@ void ScanCollection(KeyContext& c, ValueType type) {
   if (all == nullptr) return;
   ReplyToScan(
       c, cursor, all->size(), type != ValueType::kSet,
-      [all, type](uint64_t from, uint64_t count, kv::MemberVisitor visit) {
+      [&](uint64_t from, uint64_t count, kv::MemberVisitor visit) {
+        size_t bytes = 0;  // at least those of the reply
         return kv::ScanMembers(
             *all, from, count, [&](auto member, absl::string_view value) {
-              if (type != ValueType::kSortedSet) return visit(member, value);
-              return visit(member, kv::FormatScore(kv::ScoreOfValue(value)));
+              bytes += member.size() + value.size() + 48;
+              const bool more =
+                  type != ValueType::kSortedSet
+                      ? visit(member, value)
+                      : visit(member, kv::FormatScore(kv::ScoreOfValue(value)));
+              return more && c.HasRoom(bytes);
             });
       });
 }
@@ -103,7 +110,7 @@ std::optional<Sample> ReadSample(const KeyContext& c,
     return std::nullopt;
   }
   if (is_valid && *sample.count >= -kMaxSample) return sample;
-  c.reply().Error(is_valid ? "ERR value is out of range" : kSyntaxError);
+  c.reply().Error(is_valid ? kSampleTooLarge : kSyntaxError);
   return std::nullopt;
 }
 
@@ -126,7 +133,7 @@ void ReplyWithSample(
   Reply& reply = c.reply();
   if (std::min<uint64_t>(std::max<int64_t>(sample.count.value_or(0), 0), size) >
       kMaxSample) {
-    return reply.Error("ERR value is out of range");
+    return reply.Error(kSampleTooLarge);
   }
   const std::vector<uint64_t> ranks =
       DrawRanks(c, size, sample.count.value_or(1));

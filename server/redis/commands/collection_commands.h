@@ -44,7 +44,8 @@ class ArrayReply : public Reply {
     count_ += members;
     return size() <= c_.reply().limit();
   }
-  void Finish();
+  void Finish() { Finish(c_.reply()); }
+  void Finish(Reply& whole);
 
  private:
   const KeyContext& c_;

@@ -7,6 +7,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "kv/base/fields.h"
 #include "raft/planted.h"
 #include "server/redis/commands/command.h"
 
@@ -81,12 +82,20 @@ bool AddNewEntries(KeyContext& c, const StreamRead& read,
   Collection& stream = group.stream();
   const std::string& consumer = c[read.group + 1];
   kv::GroupPosition state = group.state().value_or(kv::GroupPosition());
-  const Collection::Span span = read.After(stream, state.last);
+  Collection::Span span = read.After(stream, state.last);
   NoteConsumer(c, group, consumer, span.count > 0);
   if (span.count == 0) return false;
-  AddStreamEntries(reply, stream, span, c.reply().limit());
+  span.count = read.AddEntries(c, reply, stream, span);
   if (reply.size() > c.reply().limit()) return true;
+  uint64_t delivered = 0;
   for (const StreamId id : group.IdsOf(span)) {
+    if (delivered > 0 && !c.HasRoomToWrite()) {
+      reply = Reply(reply.protocol(), reply.limit());
+      span.count = delivered;
+      AddStreamEntries(reply, stream, span, reply.limit());
+      break;
+    }
+    ++delivered;
     if (state.entries_read) ++*state.entries_read;
     state = {id, EntriesUpTo(stream, id, state.entries_read)};
     if (read.acknowledges &&
@@ -104,22 +113,27 @@ void AddHistory(KeyContext& c, const StreamRead& read,
   Collection::Span span = group.Pending(&consumer, after);
   const uint64_t passed =
       std::min(span.count, group.Pending(&consumer, after, after).count);
-  span = {span.tree, span.first + passed, span.count - passed};
-  const std::vector<StreamId> ids = group.IdsOf(span, read.count);
-  NoteConsumer(c, group, consumer, !ids.empty() || !group.SeenAt(consumer));
-  reply.Array(ids.size());
-  for (const StreamId id : ids) {
-    if (reply.size() > c.reply().limit()) return;
+  const uint64_t count = std::min(span.count - passed, read.count);
+  ArrayReply entries(c);
+  for (uint64_t n = 0; n < count; ++n) {
+    const std::vector<StreamId> ids =
+        group.IdsOf({span.tree, span.first + passed + n, 1});
+    if (ids.empty()) break;  // a page is missing
+    const StreamId id = ids[0];
     if (const auto entry = FindStreamEntry(group.stream(), id)) {
-      AddStreamEntry(reply, id.Order(), *entry);
+      AddStreamEntry(entries, id.Order(), *entry);
       group.Deliver(id, {consumer, static_cast<uint64_t>(c.now_ms()),
                          group.Find(id).value_or(kv::Delivery()).count + 1});
     } else {
-      reply.Array(2);
-      reply.Bulk(id.ToString());
-      reply.NullArray();
+      entries.Array(2);
+      entries.Bulk(id.ToString());
+      entries.NullArray();
     }
+    if (!entries.Added() || !c.HasRoom(read.reply_bytes + entries.size()))
+      break;
   }
+  entries.Finish(reply);
+  NoteConsumer(c, group, consumer, count > 0 || !group.SeenAt(consumer));
 }
 
 void RunXReadGroup(KeyContext& c) {
@@ -278,6 +292,7 @@ void RunXAutoClaim(KeyContext& c) {
   size_t n = 0;
   for (; n < std::min(ids.size(), tries) && count > 0 && claimed.Added(0);
        ++n) {
+    if (n > 0 && !c.HasRoom(claimed.size() + gone.size())) break;
     const Claim::End end = claim.Take(c, *group, ids[n], claimed);
     if (end != Claim::End::kKept) --count;
     if (end != Claim::End::kGone) continue;
@@ -336,23 +351,25 @@ void RunXPending(KeyContext& c) {
   Collection::Span rest =
       group->Pending(n + 3 < c.size() ? &c[n + 3] : nullptr, first, last);
   ArrayReply found(c);
-  while (count > 0 && found.Added(0)) {
-    const std::vector<StreamId> ids = group->IdsOf(rest, count);
-    if (ids.empty()) break;
-    rest = {rest.tree, rest.first + ids.size(), rest.count - ids.size()};
-    for (const StreamId id : ids) {
-      const kv::Delivery delivery = group->Find(id).value_or(kv::Delivery());
-      if (static_cast<int64_t>(IdleMs(c, delivery.unix_ms)) < least_idle_ms)
-        continue;
-      found.Array(4);
-      found.Bulk(id.ToString());
-      found.Bulk(delivery.consumer);
-      found.Count(IdleMs(c, delivery.unix_ms));
-      found.Count(delivery.count);
-      found.Added();
-      --count;
-    }
-  }
+  if (count <= 0) rest.count = 0;
+  rest.searches = true;
+  group->stream().Visit(rest, [&](absl::string_view order,
+                                  absl::string_view data) {
+    const StreamId id = StreamId::OfOrder(
+        absl::ClippedSubstr(order, order.size() - sizeof(StreamId)));
+    // The records of one consumer have no data.
+    const kv::Delivery delivery =
+        (data.empty() ? group->Find(id) : kv::DecodeFields<kv::Delivery>(data))
+            .value_or(kv::Delivery());
+    if (static_cast<int64_t>(IdleMs(c, delivery.unix_ms)) < least_idle_ms)
+      return true;
+    found.Array(4);
+    found.Bulk(id.ToString());
+    found.Bulk(delivery.consumer);
+    found.Count(IdleMs(c, delivery.unix_ms));
+    found.Count(delivery.count);
+    return found.Added() && --count > 0;
+  });
   found.Finish();
 }
 
@@ -360,11 +377,12 @@ void RunXPending(KeyContext& c) {
 
 absl::Span<const Command> ConsumerGroupCommands() {
   using enum Command::Flag;
+  // An entry must be delivered before its consumer can remove it.
   static constexpr Command kRows[] = {
-      {"xreadgroup", -7, kWrite | kBlocks, {}, RunXReadGroup},
+      {"xreadgroup", -7, kWrite | kRemoves | kBlocks, {}, RunXReadGroup},
       {"xack", -4, kWrite | kRemoves, kOneKey, RunXAck},
-      {"xclaim", -6, kWrite, kOneKey, RunXClaim},
-      {"xautoclaim", -6, kWrite, kOneKey, RunXAutoClaim},
+      {"xclaim", -6, kWrite | kRemoves, kOneKey, RunXClaim},
+      {"xautoclaim", -6, kWrite | kRemoves, kOneKey, RunXAutoClaim},
       {"xpending", -3, kRead, kOneKey, RunXPending},
   };
   return kRows;

@@ -183,8 +183,8 @@ std::vector<Job> ReadJobs(
   std::vector<Job> jobs;
   jobs.reserve(all.jobs.size());
   for (EncodedJob& encoded : all.jobs) {
-    // Only the audit log needs it.
-    if (!identity->sender.free &&
+    // Only the audit log and the log of long scripts need it.
+    if ((!identity->sender.free || !scripts.empty()) &&
         identity->sender.requester.from != encoded.from) {
       identity = std::make_shared<Identity>(*identity);
       identity->sender.requester.from = std::move(encoded.from);

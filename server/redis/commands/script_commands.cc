@@ -10,6 +10,7 @@
 #include "server/redis/commands/script_store.h"
 #include "server/redis/commands/services.h"
 #include "server/redis/commands/subcommand.h"
+#include "server/redis/messages/broker.h"
 
 namespace kv739::redis {
 namespace {
@@ -77,9 +78,18 @@ void ScriptFlush(ClusterContext context) {
       });
 }
 
-// A script is stopped at its time limit instead.
+// Only a caller who may write all keys ends the scripts of other users.
 void ScriptKill(ClusterContext context) {
-  context.done(EncodeError("NOTBUSY No scripts in execution right now."));
+  const Identity& identity = *context.client->identity;
+  Query query{Query::Kind::kKill};
+  if (!IsGranted(identity, "", /*writes=*/true))
+    query.names = {UserOf(identity)};
+  auto answer = [done = std::move(context.done)](std::string error,
+                                                 const auto& killed) mutable {
+    if (error.empty()) error = "NOTBUSY No scripts in execution right now.";
+    done(killed.empty() ? EncodeError(error) : "+OK\r\n");
+  };
+  context.services->broker->Ask(std::move(query), std::move(answer));
 }
 
 void ScriptCommand(ClusterContext context) {

@@ -76,12 +76,21 @@ void AddServerInfo(const LocalContext& context, InfoText& info) {
 
 void AddMemoryInfo(InfoText& info) {
   const uint64_t bytes = server::ReadResidentBytes();
-  const std::string human =
-      absl::StrFormat("%.2fM", static_cast<double>(bytes) / (1 << 20));
+  rusage usage = {};
+  ::getrusage(RUSAGE_SELF, &usage);
+  const uint64_t peak = std::max<uint64_t>(bytes, usage.ru_maxrss * 1024);
+  const auto human = [](uint64_t size) {
+    return absl::StrFormat("%.2fM", static_cast<double>(size) / (1 << 20));
+  };
   info.Add("used_memory", bytes);
-  info.Add("used_memory_human", human);
+  info.Add("used_memory_human", human(bytes));
   info.Add("used_memory_rss", bytes);
-  info.Add("used_memory_rss_human", human);
+  info.Add("used_memory_rss_human", human(bytes));
+  info.Add("used_memory_peak", peak);
+  info.Add("used_memory_peak_human", human(peak));
+  info.Add("used_memory_peak_perc",
+           absl::StrFormat("%.2f%%", 100 * static_cast<double>(bytes) /
+                                         static_cast<double>(peak)));
   info.Add("maxmemory", 0);
   info.Add("maxmemory_policy", kEvictionPolicy);
 }

@@ -265,10 +265,8 @@ void RunXRead(KeyContext& c) {
   }
   read.Answer(c, [&](size_t n, Reply& reply) {
     const auto [stream, after] = sources[n - read.first];
-    if (stream == nullptr) return false;
-    const Collection::Span span = read.After(*stream, after);
-    AddStreamEntries(reply, *stream, span, c.reply().limit());
-    return span.count > 0;
+    return stream != nullptr &&
+           read.AddEntries(c, reply, *stream, read.After(*stream, after)) > 0;
   });
 }
 
@@ -368,17 +366,33 @@ Collection::Span StreamRead::After(Collection& stream, StreamId id) const {
   return {.first = rank, .count = std::min(count, stream.size() - rank)};
 }
 
+uint64_t StreamRead::AddEntries(const KeyContext& c, Reply& reply,
+                                Collection& stream,
+                                Collection::Span span) const {
+  ArrayReply entries(c);
+  uint64_t added = 0;
+  stream.Visit(span, [&](absl::string_view order, absl::string_view entry) {
+    AddStreamEntry(entries, order, entry);
+    ++added;
+    return entries.Added() && c.HasRoom(reply_bytes + entries.size());
+  });
+  entries.Finish(reply);
+  return added;
+}
+
 void StreamRead::Answer(KeyContext& c,
-                        absl::FunctionRef<bool(size_t, Reply&)> add) const {
+                        absl::FunctionRef<bool(size_t, Reply&)> add) {
   Reply found(c.reply().protocol(), SIZE_MAX / 2);
   size_t arrays = 0;
   for (size_t n = first; n < end() && found.size() <= c.reply().limit(); ++n) {
     Reply one(found.protocol(), found.limit());
-    if (!one.IsResp3()) one.Array(2);
-    one.Bulk(c[n]);
     if (!add(n, one)) continue;
     ++arrays;
+    if (!found.IsResp3()) found.Array(2);
+    found.Bulk(c[n]);
     found.Encoded(one.Take());
+    reply_bytes = found.size();
+    if (!c.HasRoom(reply_bytes)) break;
   }
   if (arrays > 0) {
     found.IsResp3() ? c.reply().Map(arrays) : c.reply().Array(arrays);

@@ -33,9 +33,12 @@ struct StreamRead {
   size_t end() const { return first + streams; }
   // The entries after this id.
   Collection::Span After(Collection& stream, StreamId id) const;
-  // Calls add(n, reply) for each key, which adds an array and returns true if
-  // it has one. If none has, the command awaits them all.
-  void Answer(KeyContext& c, absl::FunctionRef<bool(size_t, Reply&)> add) const;
+  // Adds an array of the first entries that fit, and returns their number.
+  uint64_t AddEntries(const KeyContext& c, Reply& reply, Collection& stream,
+                      Collection::Span span) const;
+  // Calls add(n, reply) for each key while there is room. That adds an array
+  // and returns true if it has one. If none has, the command awaits them all.
+  void Answer(KeyContext& c, absl::FunctionRef<bool(size_t, Reply&)> add);
 
   uint64_t count = UINT64_MAX;
   Attempt* attempt = nullptr;  // if it may block
@@ -43,6 +46,7 @@ struct StreamRead {
   bool acknowledges = true;
   size_t first = 1;  // the argument with the first key
   size_t streams = 0;
+  size_t reply_bytes = 0;  // for the earlier keys
 };
 
 }  // namespace kv739::redis

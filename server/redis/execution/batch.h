@@ -78,6 +78,8 @@ struct Batch {
   size_t count;  // the number of jobs in the next attempt
   bool halved = false;
   bool may_defer = true;
+  bool is_long = false;                 // too long for the listener's thread
+  bool has_large_values = false;        // too large for one log entry to load
   std::vector<std::string> first_read;  // keys that it is known to need
   absl::string_view obstacle = "it could not be executed";  // for a timeout
 

@@ -32,7 +32,7 @@ void BatchAttempt::Evaluate() {
   // A script must not run again for a replay. Its first pass only finds KEYS.
   const bool has_script = HasScript(batch->current());
   const bool waits = has_script ? pass_.needs_runner || !keys_.states().empty()
-                                : is_long_ || keys_.needs_disk() ||
+                                : batch->is_long || keys_.needs_disk() ||
                                       page_reads_ >= kMostPageReads;
   ScriptPool* const pool = has_script ? shared.pool : shared.readers;
   workspace_.emplace(&keys_.states(),
@@ -58,6 +58,9 @@ void BatchAttempt::Evaluate() {
     if (!late) EvaluateOnPool(runner);
     backend->Post([this, self = std::move(self), late] {
       if (late) return Run();
+      // Not even a conflict may start a killed script again.
+      if (evaluation_.killed)
+        batch->jobs[evaluation_.replies.size()].reply = evaluation_.abort;
       if (keys_.failed_read()) return OnFetchFailed();
       Deadlines::OnScriptTime(batch.get(), TakeTime());
       OnEvaluated();
@@ -107,8 +110,13 @@ void BatchAttempt::OnEvaluated() {
   }
   switch (next) {
     case AfterPass::kMoveToPool:
-      is_long_ = true;
+      batch->is_long = true;
       deadlines.OnProgress(batch.get());
+      // The busy listener has not renewed the reservation, so it may be lost.
+      if (keys_.reservation() != nullptr) {
+        return End(
+            {.kind = Outcome::Kind::kNeedsPool, .keys = keys_.WithKnown({})});
+      }
       [[fallthrough]];
     case AfterPass::kEvaluateOnPool:
       return Run();
@@ -121,7 +129,7 @@ void BatchAttempt::OnEvaluated() {
       return Shorten(complete);
     case AfterPass::kWaitForMemory:
       return EndWithoutMemory(options.max_command_bytes);
-    case AfterPass::kDropJob:  // the jobs before it run without it
+    case AfterPass::kDropJob:  // the jobs before it run without its effects
       if (!runs_alone) {
         Job& job = batch->jobs[complete];
         job.reply = std::move(evaluation_.abort);
@@ -133,7 +141,7 @@ void BatchAttempt::OnEvaluated() {
         }
       }
       deadlines.OnProgress(batch.get());
-      return Shorten(std::max<size_t>(complete, 1));
+      return Shorten(runs_alone ? complete : complete + 1);
     case AfterPass::kFetch:
       page_reads_ += lacks_pages ? 1 : 0;
       return Fetch(missing);
@@ -164,11 +172,12 @@ void BatchAttempt::Fetch(std::vector<std::string> keys) {
 void BatchAttempt::OnFetchFailed() {
   FetchedKeys& read = *keys_.failed_read();
   if (read.failure.ok() && keys_.has_too_much()) {
-    read.failure = TooMuchData(keys_.max_bytes(), keys_.may_be_large());
-    if (keys_.may_be_large() && batch->count == 1) {
-      shared.services->report_limit(Limit::kSize, NameOf(batch->jobs.front()),
-                                    read.failure.message);
-    }
+    read.failure = kv::Failure(
+        kv::Code::kValueTooLarge,
+        absl::StrCat(
+            "the keys hold more than ", keys_.max_bytes() >> 20, " MiB; ",
+            keys_.may_be_large() ? "see redis.transaction_bytes"
+                                 : "use fewer keys or elements at once"));
   }
   if (!read.failure.ok()) return EndWithFailure(std::move(read.failure));
   if (read.conflict.empty()) return EndWithoutMemory(keys_.held_bytes());
@@ -199,9 +208,11 @@ void BatchAttempt::Commit() {
   };
   const bool deferred = workspace_->has_deferred();
   const size_t bytes = committer_.BytesInPieces(commit);
+  // A replay could not tell where a reader has stopped.
+  if (deferred && (bytes > 0 || pass_.has_cut))
+    return End({Outcome::Kind::kDeferredStepRejected});
   if (bytes == 0)
     return committer_.Send(std::move(commit), deferred, std::move(done));
-  if (deferred) return End({Outcome::Kind::kDeferredStepRejected});
   if (!keys_.ReserveMemory(bytes))
     return EndWithoutMemory(keys_.held_bytes() + bytes);
   const auto drop_keys = [this] {
@@ -219,6 +230,10 @@ void BatchAttempt::OnCommitted(TransactionOutcome outcome) {
                        ? batch->count == 1
                        : kv::Describe(code).rejection != nullptr)) {
     KV739_PROBE(redis_log_rejects_a_deferred_step);
+    return End({Outcome::Kind::kDeferredStepRejected});
+  }
+  if (code == kv::Code::kValueTooLarge && batch->count == 1 &&
+      !std::exchange(batch->has_large_values, true)) {
     return End({Outcome::Kind::kDeferredStepRejected});
   }
   if (code != kv::Code::kOk) return EndWithFailure(std::move(outcome.failure));
@@ -261,6 +276,8 @@ void BatchAttempt::ReplyFromResults() {
 
 void BatchAttempt::EndWithReplies(std::vector<std::string> replies) {
   pass_.keys = nullptr;
+  for (const std::string& error : pass_.limit_errors)
+    shared.services->report_limit(Limit::kSize, "a Redis command", error);
   End({.replies = std::move(replies), .pass = std::move(pass_)});
 }
 

@@ -40,7 +40,6 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt>,
   ReadBudget& budget_ = *shared.services->budget;
   KeyLoader keys_{this};
   size_t page_reads_ = 0;  // requests for pages, between evaluations
-  bool is_long_ = false;   // for the listener's thread
 
   // Of the last pass.
   bool on_pool_ = false;

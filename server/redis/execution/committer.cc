@@ -27,7 +27,8 @@ size_t Committer::BytesInPieces(const kv::Transaction& commit) const {
   const size_t bytes = SizeOf(commit);
   const size_t most =
       commit.Writes() ? 4 * options.piece_bytes : kv::kMaxExtendedBytes;
-  return bytes > most && options.HasLevel(kv::kQueueLevel) ? bytes : 0;
+  const bool splits = bytes > most || batch_.has_large_values;
+  return splits && options.HasLevel(kv::kQueueLevel) ? bytes : 0;
 }
 
 void Committer::Send(kv::Transaction commit, bool needs_results, Done done) {
@@ -52,7 +53,8 @@ void Committer::SendInPieces(kv::Transaction commit,
   attempt_.TakeTime();
   auto split = [this, commit = std::move(commit), drop = std::move(drop_keys),
                 done = std::move(done)](auto&...) mutable {
-    auto all = SplitIntoPieces(std::move(commit), attempt_.options.piece_bytes);
+    auto all = SplitIntoPieces(std::move(commit), attempt_.options.piece_bytes,
+                               batch_.has_large_values);
     drop();
     attempt_.backend->Post(
         [this, all = std::move(all), done = std::move(done)]() mutable {

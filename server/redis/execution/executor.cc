@@ -87,6 +87,11 @@ void Executor::TakeStep(BatchPtr batch, Outcome outcome) {
                                   services_.options.HasCollections()})) {
     case Step::kReplyWithError:
       outcome.replies = {EncodeError(DescribeFailure(outcome.failure))};
+      if (outcome.failure.code == kv::Code::kValueTooLarge ||
+          NamesLimit(outcome.replies[0])) {
+        services_.report_limit(Limit::kSize, NameOf(batch->jobs.front()),
+                               outcome.failure.message);
+      }
       [[fallthrough]];
     case Step::kReply:
       return Reply(std::move(batch), std::move(outcome));

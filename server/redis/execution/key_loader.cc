@@ -75,8 +75,7 @@ KeyFetch KeyLoader::MakeFetch(std::vector<std::string> keys,
           .deadline = deadline,
           .roots = &states_,
           .reservation = reservation_,
-          .led_here = attempt_.terms.led_here,
-          .max_bytes = std::max(kv::kMaxTransactionDataBytes, max_bytes())};
+          .led_here = attempt_.terms.led_here};
 }
 
 void KeyLoader::Fetch(std::vector<std::string> keys, bool may_wait,

@@ -21,8 +21,9 @@ struct Outcome {
     kDeclined,         // its leader cannot run it
     kConflict,         // one of `keys` has changed, or another batch has it
     kReceiptRejected,  // the same, or an owner has given up its jobs
-    kDeferredStepRejected,  // by the stored value
+    kDeferredStepRejected,  // by the stored value, or by the size of all
     kHolderIsBusy,          // a large transaction has a key
+    kNeedsPool,             // it must reserve `keys` again, and use a pool
     kNoMemory,              // it needs `bytes`
     // These have a `failure`.
     kRejected,         // the request is too large or not allowed
@@ -80,6 +81,7 @@ inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
     case kConflict:
       return batch.can_reserve ? Step::kReserveKeys : Step::kHalve;
     case kHolderIsBusy:
+    case kNeedsPool:
       return Step::kReserveKeys;
     case kReceiptRejected:
       return Step::kSettle;

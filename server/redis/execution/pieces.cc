@@ -46,7 +46,11 @@ size_t SizeOf(const kv::Transaction& transaction) {
 }
 
 std::vector<kv::Transaction> SplitIntoPieces(kv::Transaction whole,
-                                             size_t piece_bytes) {
+                                             size_t piece_bytes,
+                                             bool has_large_values) {
+  static_assert((4 * 16 + 1) * kv::kMaxValueBytes <=
+                kv::kMaxTransactionDataBytes);
+  const size_t least_bytes = has_large_values ? piece_bytes / 16 : 0;
   kv::Transaction last{
       .comparisons = {{kv::Comparison::Kind::kPresent, whole.first_key()}},
       .receipts = std::move(whole.receipts)};
@@ -59,8 +63,8 @@ std::vector<kv::Transaction> SplitIntoPieces(kv::Transaction whole,
         const auto [owner, is_new] =
             owners.try_emplace(kv::OwnerOfKey(key), left.size());
         if (is_new) left.push_back(0);
-        items.push_back({key, BytesOfItem(key, step), owner->second,
-                         static_cast<uint32_t>(items.size()),
+        items.push_back({key, std::max(BytesOfItem(key, step), least_bytes),
+                         owner->second, static_cast<uint32_t>(items.size()),
                          kv::IsPageKey(key) &&
                              kv::IdOfPage(key) >= kv::kFirstCollectionId});
         left[owner->second] += items.back().bytes;

@@ -16,9 +16,11 @@ size_t SizeOf(const kv::Transaction& transaction);
 // Each key is in one piece, and a piece has one to four times `piece_bytes`.
 // A root follows its pages, and shares its piece with the oldest of them, so
 // only a large collection is ever finished in parts. The last piece has only
-// the receipts, and a comparison of the first key.
+// the receipts, and a comparison of the first key. With `has_large_values`, a
+// piece has so few keys that replicas can load them whatever they hold.
 std::vector<kv::Transaction> SplitIntoPieces(kv::Transaction whole,
-                                             size_t piece_bytes);
+                                             size_t piece_bytes,
+                                             bool has_large_values = false);
 
 }  // namespace kv739::redis
 

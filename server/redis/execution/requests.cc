@@ -5,7 +5,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "kv/base/page_key.h"
 #include "raft/planted.h"
 
@@ -155,10 +154,6 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
       fetched_.states[lane->keys.back()] = KeyState::Of(std::move(read));
       lane->keys.pop_back();
     }
-    if (!fetch_.may_hold && bytes_ > fetch_.max_bytes) {
-      fetched_.failure = TooMuchData(
-          fetch_.max_bytes, fetch_.max_bytes != kv::kMaxTransactionDataBytes);
-    }
     fetched_.stopped = fetch_.may_hold && !fetch_.may_hold(bytes_);
   }
 
@@ -218,14 +213,6 @@ void RunTransaction(Backend* backend, const Identity& identity,
                    [done = std::move(done)](kv::Result result) mutable {
                      done(OutcomeOfTransaction(std::move(result)));
                    });
-}
-
-kv::Result TooMuchData(size_t limit, bool of_transaction) {
-  return kv::Failure(
-      kv::Code::kValueTooLarge,
-      absl::StrCat("the keys hold more than ", limit >> 20, " MiB; ",
-                   of_transaction ? "see redis.transaction_bytes"
-                                  : "use fewer keys or elements at once"));
 }
 
 void FetchKeys(Backend* backend, KeyFetch fetch,

@@ -55,9 +55,6 @@ struct FetchedKeys {
   bool stopped = false;  // by `may_hold`, so `states` is incomplete
 };
 
-// The failure for keys whose values exceed `limit`.
-kv::Result TooMuchData(size_t limit, bool of_transaction);
-
 struct KeyFetch {
   std::shared_ptr<const Identity> identity;
   std::vector<std::string> keys;  // at least one, and each once
@@ -71,7 +68,6 @@ struct KeyFetch {
   // Empty: none waits.
   std::string waits_at;
   std::optional<raft::GroupId> led_here;  // only with a reservation
-  size_t max_bytes = kv::kMaxTransactionDataBytes;
 };
 
 // Reads at one instant if the values fit in one result, otherwise in parts.

@@ -20,13 +20,20 @@ constexpr absl::Duration kPauseAfterFailedWatch = absl::Milliseconds(100);
 // Then the connections get their turn, because patterns can be slow to match.
 constexpr absl::Duration kDeliveryTime = absl::Milliseconds(100);
 constexpr char kAnswerTooLarge[] =
-    "ERR the channels of one server exceed 1,024,000 bytes, or take over 500 "
-    "ms to match; ask for fewer, with a simpler pattern";
+    "ERR the channels of one server exceed the limit of 1,024,000 bytes, or "
+    "take over 500 ms to match; ask for fewer, with a simpler pattern";
 
 }  // namespace
 
+std::string UserOf(const Identity& identity) {
+  const server::Caller& caller = identity.sender.requester.caller;
+  return absl::StrCat(identity.write_denial.empty() ? "w" : "r",
+                      caller != nullptr ? caller->name : "");
+}
+
 Broker::Broker(Backend* backend, const EngineOptions& options)
     : backend_(backend),
+      options_(options),
       timeout_(options.timeout),
       server_id_(options.server_id),
       sender_{.front_end = server::FrontEnd::kRedis,
@@ -38,6 +45,14 @@ Broker::Broker(Backend* backend, const EngineOptions& options)
 void Broker::Listen(Done done) {
   waiting_.push_back(std::move(done));
   watch_ == nullptr ? StartWatch() : Mark();
+}
+
+void Broker::KeepKillable(const std::shared_ptr<LongScript>& script) {
+  scripts_.erase(script);
+  if (script->state != LongScript::kRunning) return;
+  scripts_.insert(script);
+  if (watch_ == nullptr) StartWatch();
+  backend_->After(kQueryTime, [this, script] { KeepKillable(script); });
 }
 
 void Broker::StartWatch() {
@@ -106,7 +121,7 @@ void Broker::Mark() {
   marking_.swap(waiting_);
   mark_ = ++last_query_;
   Put(kv::kPresenceId,
-      kv::EncodeFields(MessageRecord(QueryAnswer{mark_, server_id_})),
+      kv::EncodeFields(MessageRecord(QueryAnswer{mark_, server_id_})), true,
       [this, id = mark_](const kv::Result& result) {
         if (id != mark_ || marking_.empty()) return;
         if (result.code == kv::Code::kUnsupported)
@@ -125,7 +140,8 @@ void Broker::OnMark(uint64_t id) {
 void Broker::RenewPresence() {
   backend_->After(kPresencePause, [this, weak = std::weak_ptr(watch_)] {
     if (watch_ == nullptr || weak.lock() != watch_) return;
-    if (subscriptions_.empty() && queries_.empty() && marking_.empty()) {
+    if (subscriptions_.empty() && queries_.empty() && marking_.empty() &&
+        scripts_.empty()) {
       StopWatch("");
       kv::Request absent{{kv::Action::kDelete, PageOf(kv::kPresenceId)}};
       absent.extension = kv::Extend();
@@ -134,7 +150,8 @@ void Broker::RenewPresence() {
     }
     subscriptions_.ForEachSubscriber(
         [](Subscriber* one) { one->CheckCredentials(); });
-    Put(kv::kPresenceId, "", [this, weak](const kv::Result&) {
+    // On a full disk, PUBSUB must fail rather than overlook this server.
+    Put(kv::kPresenceId, "", true, [this, weak](const kv::Result&) {
       if (watch_ != nullptr && weak.lock() == watch_) RenewPresence();
     });
   });
@@ -144,13 +161,13 @@ std::string Broker::PageOf(uint64_t page_id) const {
   return kv::PageKey(kv::kMessagesOwner, page_id, server_id_);
 }
 
-void Broker::Put(uint64_t page_id, std::string value, Backend::Done done) {
+void Broker::Put(uint64_t page_id, std::string value, bool on_full_disk,
+                 Backend::Done done) {
   kv::Request put{{kv::Action::kPut, PageOf(page_id), std::move(value)}};
   put.options.Set(kv::Option::kBlind);
-  const bool is_presence = page_id == kv::kPresenceId;
-  if (is_presence) put.options.Set(kv::Option::kTtl, kPresenceTtlMs);
-  // On a full disk, PUBSUB must fail rather than overlook this server.
-  put.extension = kv::Extend({.only_removes = is_presence});
+  if (page_id == kv::kPresenceId)
+    put.options.Set(kv::Option::kTtl, kPresenceTtlMs);
+  put.extension = kv::Extend({.only_removes = on_full_disk});
   backend_->Execute(sender_, std::move(put), timeout_, std::move(done));
 }
 
@@ -172,13 +189,20 @@ void Broker::OnRecord(const MessageRecord& record) {
       own = kv::EncodeFields(
           MessageRecord(QueryAnswer{query.id, server_id_, {}, true}));
     }
-    Put(kv::kMessagesId, std::move(own), [](const kv::Result&) {});
+    Put(kv::kMessagesId, std::move(own), query.kills(), [](const auto&) {});
   }
 }
 
 std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
   if (query.kind == Query::Kind::kPatterns) return subscriptions_.Patterns();
   Subscriptions::Counts counts;
+  if (query.kills()) {
+    for (const std::shared_ptr<LongScript>& script : scripts_) {
+      if (!query.names.empty() && query.names[0] != script->user) continue;
+      if (script->End(LongScript::kKilled)) ++counts[""];
+    }
+    return counts;
+  }
   const TopicKind kind =
       query.kind > Query::Kind::kPatterns ? kShard : kChannel;
   for (const std::string& name : query.names) {
@@ -197,6 +221,8 @@ std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
 void Broker::Ask(Query query, Answered done) {
   std::optional<Subscriptions::Counts> own = CountsFor(query);
   if (!own) return done(kAnswerTooLarge, {});
+  if (query.kills() && !options_.HasLevel(kScriptKillLevel))
+    return done("", *std::move(own));
   query.id = ++last_query_;
   queries_[query.id] = {.counts = *std::move(own), .done = std::move(done)};
   // A position tells clusters with either slot function where the pages are.
@@ -236,7 +262,7 @@ void Broker::FindServers(const Query& query, const std::string& from) {
 }
 
 void Broker::SendQuery(const Query& query) {
-  Put(kv::kMessagesId, kv::EncodeFields(MessageRecord(query)),
+  Put(kv::kMessagesId, kv::EncodeFields(MessageRecord(query)), query.kills(),
       [this, id = query.id](const kv::Result& result) {
         if (!result.ok()) return EndQuery(id, DescribeFailure(result));
         backend_->After(kQueryTime, [this, id] { EndQuery(id, ""); });

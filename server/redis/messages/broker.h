@@ -1,11 +1,13 @@
 // Publish/subscribe for one listener. While it has subscribers, it watches the
 // pages of kv::kMessagesOwner, and keeps one there that shows its presence, so
-// that PUBSUB knows whose answers to wait for.
+// that PUBSUB knows whose answers to wait for. SCRIPT KILL reaches a server
+// with a long script in the same way.
 //
 // Threads: the listener's. Callbacks are called once, now or later.
 #ifndef KV739_SERVER_REDIS_MESSAGES_BROKER_H_
 #define KV739_SERVER_REDIS_MESSAGES_BROKER_H_
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -23,6 +25,23 @@
 
 namespace kv739::redis {
 
+// Names a caller without its credentials.
+std::string UserOf(const Identity& identity);
+
+// Shared by the thread that runs a script and the listener's.
+struct LongScript {
+  enum State : uint8_t { kRunning, kEnded, kKilled };
+
+  // False if it has ended already.
+  bool End(State end) {
+    State running = kRunning;
+    return state.compare_exchange_strong(running, end);
+  }
+
+  std::string user;
+  std::atomic<State> state = kRunning;
+};
+
 class Broker {
  public:
   // The error for the client, or empty.
@@ -37,6 +56,8 @@ class Broker {
   void Listen(Done done);
   // Adds up the answers of all servers that respond within a second.
   void Ask(Query query, Answered done);
+  // Answers queries for as long as the script runs.
+  void KeepKillable(const std::shared_ptr<LongScript>& script);
 
  private:
   struct OpenQuery {
@@ -58,10 +79,12 @@ class Broker {
   void SendQuery(const Query& query);
   void OnAnswer(const QueryAnswer& answer);
   void EndQuery(uint64_t id, std::string error);
-  void Put(uint64_t page_id, std::string value, Backend::Done done);
+  void Put(uint64_t page_id, std::string value, bool on_full_disk,
+           Backend::Done done);
   std::string PageOf(uint64_t page_id) const;
 
   Backend* const backend_;
+  const EngineOptions& options_;
   const absl::Duration timeout_;
   const uint64_t server_id_;
   server::Sender sender_;
@@ -74,6 +97,7 @@ class Broker {
   uint64_t mark_ = 0;
   std::map<uint64_t, OpenQuery> queries_;
   uint64_t last_query_;
+  std::set<std::shared_ptr<LongScript>> scripts_;
 };
 
 }  // namespace kv739::redis

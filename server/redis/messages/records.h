@@ -22,7 +22,10 @@ struct Message {
 
 struct ShardMessage : Message {};
 
-// PUBSUB, to all servers.
+// From this feature level, servers know Query::Kind::kKill.
+inline constexpr uint32_t kScriptKillLevel = 14;
+
+// PUBSUB or SCRIPT KILL, to all servers.
 struct Query {
   enum class Kind : uint8_t {
     kChannels,
@@ -30,9 +33,11 @@ struct Query {
     kPatterns,
     kShardChannels,
     kShardSubscribers,
-    kLast = kShardSubscribers
+    kKill,  // the long scripts of the one user in `names`, or of all
+    kLast = kKill
   };
 
+  bool kills() const { return kind == Kind::kKill; }
   bool lists() const {
     return kind == Kind::kChannels || kind == Kind::kShardChannels;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace kv739::redis {
@@ -63,6 +64,12 @@ std::string EncodeError(absl::string_view text) {
   Reply reply(Protocol::kResp2);
   reply.Error(text);
   return reply.Take();
+}
+
+bool NamesLimit(absl::string_view reply) {
+  return absl::StartsWith(reply, "-ERR ") &&
+         (absl::StrContains(reply, " the limit") ||
+          absl::StrContains(reply, " at most "));
 }
 
 std::string Excerpt(absl::string_view word) {

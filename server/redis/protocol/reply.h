@@ -33,6 +33,7 @@ class Reply {
   bool overflowed() const { return size() > limit_; }
   size_t size() const { return bytes_.size(); }
   size_t limit() const { return limit_; }
+  absl::string_view bytes() const { return bytes_; }
   // An error instead, if it has overflowed.
   std::string Take();
 
@@ -70,6 +71,9 @@ class Reply {
 };
 
 std::string EncodeError(absl::string_view text);
+// Whether this encoded reply is an error at a limit. Such an error says "the
+// limit" or "at most", and no error of Redis does.
+bool NamesLimit(absl::string_view reply);
 // The start of a client's word, for an error message.
 std::string Excerpt(absl::string_view word);
 

@@ -82,9 +82,9 @@ class ProcessRunner::TimeBudget {
   const std::atomic<bool>* const stopping_;
 };
 
-absl::Status ProcessRunner::Evaluate(absl::string_view request,
-                                     Handler handler) {
-  return Exchange(ScriptMessage::Kind::kEvaluate, request, handler);
+absl::Status ProcessRunner::Evaluate(absl::string_view request, Handler handler,
+                                     absl::FunctionRef<bool()> may_run) {
+  return Exchange(ScriptMessage::Kind::kEvaluate, request, handler, may_run);
 }
 
 bool ProcessRunner::Await(const server::Notification& done) {
@@ -104,7 +104,8 @@ absl::Status ProcessRunner::Compile(const Script& script) {
                absl::string_view payload) -> std::optional<std::string> {
         if (kind != ScriptMessage::Kind::kDone) return std::nullopt;
         return error = std::string(payload);
-      });
+      },
+      [] { return true; });
   if (!status.ok() || error.empty()) return status;
   return absl::InvalidArgumentError(error);
 }
@@ -145,8 +146,8 @@ absl::Status ProcessRunner::StartProcess() {
 }
 
 absl::Status ProcessRunner::Exchange(ScriptMessage::Kind kind,
-                                     absl::string_view request,
-                                     Handler handler) {
+                                     absl::string_view request, Handler handler,
+                                     absl::FunctionRef<bool()> may_run) {
   const bool is_new = process_ == nullptr;
   if (is_new) {
     if (absl::Status s = StartProcess(); !s.ok()) return s;
@@ -154,19 +155,20 @@ absl::Status ProcessRunner::Exchange(ScriptMessage::Kind kind,
   affinity_.Bind(process_->pid());
   const TimeBudget budget(limits_.time, process_.get(), stopping_);
   if (process_->channel().Send(kind, request, budget)) {
-    return AwaitDone(budget, handler);
+    return AwaitDone(budget, handler, may_run);
   }
   if (is_new || budget.spent() || *stopping_) return Abandon(budget.spent());
   process_.reset();  // it has ended while it was idle
-  return Exchange(kind, request, handler);
+  return Exchange(kind, request, handler, may_run);
 }
 
-absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget,
-                                      Handler handler) {
+absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget, Handler handler,
+                                      absl::FunctionRef<bool()> may_run) {
   using Kind = ScriptMessage::Kind;
   ScriptChannel& channel = process_->channel();
   const size_t max_bytes = kMaxReplyBytes + limits_.transaction_bytes;
-  while (const auto message = channel.Receive(max_bytes, budget)) {
+  const auto may_wait = [&] { return budget() && may_run(); };
+  while (const auto message = channel.Receive(max_bytes, may_wait)) {
     const Kind kind = message->kind;
     if (kind == Kind::kLog) {
       LogForScript(message->payload);
@@ -188,7 +190,9 @@ absl::Status ProcessRunner::AwaitDone(const TimeBudget& budget,
     }
     if (kind == Kind::kJobReply || kind == Kind::kNextScript) budget.Restart();
   }
-  return Abandon(budget.spent());
+  if (may_run()) return Abandon(budget.spent());
+  process_.reset();
+  return absl::CancelledError("ERR the script was stopped");
 }
 
 absl::Status ProcessRunner::Abandon(bool out_of_time) {

@@ -23,7 +23,8 @@ class ProcessRunner final : public ScriptRunner {
   ProcessRunner(const ScriptLimits& limits, const std::atomic<bool>* stopping)
       : limits_(limits), stopping_(stopping) {}
 
-  absl::Status Evaluate(absl::string_view request, Handler handler) override;
+  absl::Status Evaluate(absl::string_view request, Handler handler,
+                        absl::FunctionRef<bool()> may_run) override;
   bool Await(const server::Notification& done) override;
   absl::Status Compile(const Script& script) override;
   // After the last script of a batch.
@@ -34,8 +35,9 @@ class ProcessRunner final : public ScriptRunner {
 
   absl::Status StartProcess();
   absl::Status Exchange(ScriptMessage::Kind kind, absl::string_view request,
-                        Handler handler);
-  absl::Status AwaitDone(const TimeBudget& budget, Handler handler);
+                        Handler handler, absl::FunctionRef<bool()> may_run);
+  absl::Status AwaitDone(const TimeBudget& budget, Handler handler,
+                         absl::FunctionRef<bool()> may_run);
   // Stops the process, and returns the error for the client.
   absl::Status Abandon(bool out_of_time);
 

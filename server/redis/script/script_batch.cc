@@ -11,14 +11,19 @@
 #include "kv/base/fields.h"
 #include "kv/base/page_key.h"
 #include "raft/planted.h"
+#include "server/log/logging.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/services.h"
+#include "server/redis/messages/broker.h"
 #include "server/redis/messages/records.h"
 #include "server/redis/protocol/reply_reader.h"
 #include "server/redis/script/script_messages.h"
 
 namespace kv739::redis {
 namespace {
+
+// As busy-reply-threshold in Redis.
+constexpr absl::Duration kLongScriptTime = absl::Seconds(5);
 
 void AppendSentKey(const std::string& key, const KeyState& state,
                    std::string* out) {
@@ -73,9 +78,18 @@ class ScriptBatch {
       AppendSentKey(key, state, &request);
     AppendJobs(jobs_, *pass_.options, /*sources=*/false, &request);
     const absl::Status status = runner_.Evaluate(
-        request, [this](ScriptMessageKind kind, absl::string_view payload) {
+        request,
+        [this](ScriptMessageKind kind, absl::string_view payload) {
           return OnMessage(kind, payload);
-        });
+        },
+        [this] { return MayRun(); });
+    if (!EndJob()) {
+      pass_.rest.reset();
+      return {
+          .replies = std::move(evaluation_.replies),
+          .abort = EncodeError("ERR Script killed by user with SCRIPT KILL"),
+          .killed = true};
+    }
     if (status.ok()) return std::move(evaluation_);
     if (evaluation_.replies.size() == jobs_.size())
       evaluation_.replies.pop_back();
@@ -92,6 +106,38 @@ class ScriptBatch {
   const Job* job() const {
     const size_t n = evaluation_.replies.size();
     return n < jobs_.size() ? &jobs_[n] : nullptr;
+  }
+
+  // Once the current job is long, this logs it and lets SCRIPT KILL find it.
+  bool MayRun() {
+    if (long_ != nullptr) return long_->state != LongScript::kKilled;
+    if (services_ == nullptr || job() == nullptr) return true;
+    const absl::Duration now = pass_.backend->MonotonicTime();
+    began_ = std::min(began_, now);
+    if (now - began_ < kLongScriptTime) return true;
+    const server::Requester& client = job()->identity->sender.requester;
+    long_ = std::make_shared<LongScript>();
+    long_->user = UserOf(*job()->identity);
+    const std::string line = absl::StrCat(
+        NameOf(*job(), scripts_), " of the client ", client.from,
+        client.caller != nullptr ? " (" + client.caller->name + ")" : "",
+        " has run for ", absl::FormatDuration(kLongScriptTime),
+        ", and commands on its keys wait; SCRIPT KILL ends it");
+    pass_.backend->Post([broker = services_->broker, script = long_, line] {
+      broker->KeepKillable(script);
+      broker->Listen([line](const std::string&) {
+        server::LogWarn(server::EventType::kSlow, line);
+      });
+    });
+    return true;
+  }
+
+  // False if it was killed first.
+  bool EndJob() {
+    if (long_ != nullptr && !long_->End(LongScript::kEnded)) return false;
+    long_.reset();
+    began_ = absl::InfiniteDuration();
+    return true;
   }
 
   Answer OnMessage(ScriptMessageKind kind, absl::string_view payload) {
@@ -130,6 +176,7 @@ class ScriptBatch {
   }
 
   Answer OnJobReply(absl::string_view reply) {
+    if (!EndJob()) return std::nullopt;
     scripts_ = 0;
     // A void pass skips scripts, and its replies are not used.
     if (!pass_.keys->missing().empty()) {
@@ -217,6 +264,7 @@ class ScriptBatch {
       return std::nullopt;
     }
     pass_.adds = result.adds;
+    pass_.limit_errors = std::move(result.limit_errors);
     if (result.abort) {
       evaluation_.overflowed = result.overflowed;
       evaluation_.may_run_alone = result.may_run_alone;
@@ -278,6 +326,8 @@ class ScriptBatch {
   const Load load_;
   Evaluation evaluation_;
   size_t scripts_ = 0;  // that the current job has finished
+  absl::Duration began_ = absl::InfiniteDuration();  // the current job
+  std::shared_ptr<LongScript> long_;
 };
 
 }  // namespace

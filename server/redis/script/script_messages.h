@@ -77,9 +77,10 @@ struct ScriptResult {
   bool adds = false;
   JobEffects effects;
   std::optional<Limit> limit;
+  std::vector<std::string> limit_errors;  // as in Pass
   static auto Fields(auto& self) {
     return std::tie(self.abort, self.overflowed, self.may_run_alone, self.adds,
-                    self.effects, self.limit);
+                    self.effects, self.limit, self.limit_errors);
   }
 };
 

@@ -131,7 +131,7 @@ bool ServeScriptPass(absl::string_view request, ScriptInterpreter* interpreter,
       evaluation.may_run_alone, pass.adds,
       JobEffects::Of(absl::MakeConstSpan(jobs).first(evaluation.replies.size()),
                      pass, /*ends=*/commits),
-      evaluation.limit});
+      evaluation.limit, std::move(pass.limit_errors)});
   if (commits) kv::AppendTransaction(keys.MakeTransaction(), &result);
   send(ScriptMessageKind::kDone, result);
   return true;

@@ -88,6 +88,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     } else if (reply.overflowed()) {
       evaluation.abort = reply.Take();
       evaluation.overflowed = true;
+      evaluation.limit = Limit::kSize;
     }
     if (evaluation.abort) break;
     reply_bytes += evaluation.replies.emplace_back(reply.Take()).size();
@@ -109,6 +110,8 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
   std::vector<std::string> replies;
   replies.reserve(jobs.size());
   pass->lookups = {};
+  pass->limit_errors.clear();
+  pass->is_replay = true;
   for (const Job& job : jobs) {
     Reply reply(job.protocol,
                 std::min(max_bytes, pass->options->max_command_bytes));
@@ -120,8 +123,12 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
   return replies;
 }
 
-std::string NameOf(const Job& job) {
-  const Call& call = job.calls.front();
+std::string NameOf(const Job& job, size_t scripts) {
+  if (job.calls.empty()) return "a Redis EXEC";
+  const auto script = absl::c_find_if(job.calls, [&scripts](const Call& one) {
+    return one.script != nullptr && scripts-- == 0;
+  });
+  const Call& call = script != job.calls.end() ? *script : job.calls.front();
   const size_t key = call.script != nullptr ? 3 : 1;
   const bool has_key = !kv::keys_hidden_from_logs &&
                        key < call.arguments.size() &&

@@ -26,9 +26,9 @@ struct Evaluation {
   // workspace useless.
   std::optional<std::string> abort;
   bool overflowed = false;  // with `abort`: the reason is the size of its reply
-  bool may_run_alone =
-      false;  // with `abort`: only the first job gets the error
-  std::optional<Limit> limit;                  // with `abort`
+  bool may_run_alone = false;  // with `abort`: only the first job gets it
+  bool killed = false;         // with `abort`
+  std::optional<Limit> limit;  // with `abort`
   std::optional<kv::Transaction> transaction;  // if a pool has made it
 };
 
@@ -39,8 +39,8 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass);
 std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
                                                size_t max_bytes, Pass* pass);
 
-// What the log calls a job that has reached a limit.
-std::string NameOf(const Job& job);
+// What the log calls a job, which has finished this many of its scripts.
+std::string NameOf(const Job& job, size_t scripts = 0);
 // The error for a job that exceeds the limits of a transaction.
 std::string TooLargeForTransaction(const EngineOptions& options);
 

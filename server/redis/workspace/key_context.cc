@@ -6,10 +6,15 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "kv/request/request.h"
 
 namespace kv739::redis {
 namespace {
+
+constexpr size_t kMaxLimitErrors = 1024;  // of one pass
+// Both trees of a collection read ahead, and one more element follows.
+constexpr size_t kReadAheadBytes = 10 << 20;
 
 absl::Status ValidateKey(const EngineOptions& options, Database database,
                          absl::string_view key) {
@@ -51,7 +56,17 @@ std::string Pass::CheckPermission(const Identity& identity,
 void KeyContext::Run() {
   pass_.adds = pass_.adds || call_.adds;
   keys().BeginCommand(call_.may_write ? nullptr : &pass_.lookups);
+  const size_t start = reply_.size();
   call_.handler(*this);
+  // The reply of a script is its own, whatever it says.
+  const absl::string_view own = absl::ClippedSubstr(reply_.bytes(), start);
+  if (call_.script == nullptr && start <= reply_.limit() &&
+      (reply_.overflowed() || NamesLimit(own)) &&
+      pass_.limit_errors.size() < kMaxLimitErrors) {
+    pass_.limit_errors.push_back(
+        reply_.overflowed() ? "the reply is too large"
+                            : Excerpt(absl::StripPrefix(own, "-ERR ")));
+  }
   keys().EndCommand();
   if (!keys().fault().empty()) {
     pass_.abort = absl::StrCat("ERR ", keys().fault());
@@ -74,6 +89,27 @@ void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {
   pass_.rest = call_;
   pass_.rest->arguments = std::move(rest);
   pass_.rest->removed = removed_before() + removed;
+}
+
+// A pass with a lower limit on its reply must overflow, and then runs again.
+bool KeyContext::HasRoom(size_t reply_bytes) const {
+  const EngineOptions& options = *pass_.options;
+  const size_t most = std::max(reply_.limit(), options.max_command_bytes);
+  const size_t most_read =
+      std::max(most, call_.may_write ? options.transaction_bytes : 0);
+  const size_t used = reply_.size() + reply_bytes;
+  const size_t read =
+      keys().read_bytes() + std::min(kReadAheadBytes, most_read / 2);
+  const bool is_full =
+      used + kv::kMaxValueBytes + most / 64 > most || read > most_read;
+  pass_.has_cut |= is_full;
+  return (!is_full || pass_.is_replay) && HasRoomToWrite();
+}
+
+bool KeyContext::HasRoomToWrite() const {
+  if (pass_.is_replay || !keys().IsHalfSpent()) return true;
+  pass_.has_cut = true;
+  return false;
 }
 
 bool KeyContext::Is(size_t n, absl::string_view word) const {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
@@ -36,6 +37,9 @@ struct Pass {
   std::string abort;
   std::string unknown_command;  // the last that a script has called
   Lookups lookups;
+  std::vector<std::string> limit_errors;  // that have not ended their job
+  bool has_cut = false;                   // a reader has run out of room
+  bool is_replay = false;                 // so no reader does
 };
 
 // SplitMix64.
@@ -93,6 +97,12 @@ class KeyContext {
   uint64_t PartOfRemoval(kv::Collection& all, kv::Collection::Span span) const;
   void ContinueRemoval(Arguments rest, uint64_t removed);
   uint64_t removed_before() const { return call_.removed.value_or(0); }
+
+  // For a reader, which is a command whose caller continues after the last
+  // element that it gets. Whether one more element is sure to fit into the
+  // limits, after `reply_bytes` that are not in reply() yet.
+  bool HasRoom(size_t reply_bytes) const;
+  bool HasRoomToWrite() const;  // the same for an element that it has read
 
   // These reply with the error if they return false.
   bool CheckLevel(uint32_t level) const;

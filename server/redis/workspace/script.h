@@ -105,8 +105,10 @@ class ScriptRunner {
 
   // Sends a kEvaluate, and passes on the messages up to and including kDone. A
   // failure means that the current job was stopped or could not run. Reads do
-  // not count as its time.
-  virtual absl::Status Evaluate(absl::string_view request, Handler handler) = 0;
+  // not count as its time. It calls `may_run` every few milliseconds, and stops
+  // the job if that returns false.
+  virtual absl::Status Evaluate(absl::string_view request, Handler handler,
+                                absl::FunctionRef<bool()> may_run) = 0;
   // For a handler. False if the pool stops first.
   virtual bool Await(const server::Notification& done) = 0;
   virtual absl::Status Compile(const Script& script) = 0;

@@ -105,6 +105,7 @@ const std::string* Workspace::FindPage(const std::string& key) {
   const KeyState* page = found == fetched_.end() ? nullptr : &found->second;
   if (page == nullptr && page_reader_ && !missing_pages_.contains(key))
     page = page_reader_(key);
+  if (page != nullptr && page->value) read_bytes_ += page->value->string.size();
   if (page != nullptr) return page->value ? &page->value->string : absent;
   if (missing_pages_.insert(key).second) missing_.push_back(key);
   return nullptr;
@@ -393,6 +394,16 @@ void Workspace::Publish(absl::string_view record) {
 size_t Workspace::written_bytes() const {
   return other_written_bytes_ + page_bytes_ +
          (last_written_ == nullptr ? 0 : BytesOfValue(last_written_->written));
+}
+
+bool Workspace::IsHalfSpent() const {
+  size_t bytes = written_bytes();
+  for (const Item* const item : opened_) {
+    const auto& all = item->second.collection;
+    const size_t now = all != nullptr ? all->written_bytes() : 0;
+    bytes += now - std::min(now, item->second.page_bytes);
+  }
+  return bytes > max_bytes_ / 2 || busy_ > options_.work_time() / 2;
 }
 
 bool Workspace::ExceedsLimits() const {

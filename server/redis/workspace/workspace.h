@@ -96,6 +96,12 @@ class Workspace final : private kv::PageSource {
   bool CountWork(size_t bytes) override;
   // The pass has computed for too long, so it must end.
   bool is_late() const { return busy_ > max_busy_; }
+  // It has used half of its time, or of what it may write.
+  bool IsHalfSpent() const;
+  // Of the pages that it has used, and the most that missing ones can add.
+  size_t read_bytes() const {
+    return read_bytes_ + missing_pages_.size() * kv::kMaxValueBytes;
+  }
 
   // ---- for the executor ----
 
@@ -220,6 +226,7 @@ class Workspace final : private kv::PageSource {
   std::vector<Item*> opened_;                       // by the current command
   std::vector<std::string> messages_;
   std::string fault_;
+  size_t read_bytes_ = 0;
   size_t key_bytes_ = 0;   // that the keys can take in the transaction
   size_t page_bytes_ = 0;  // of pages, roots, messages and earlier writes
   bool has_deferred_ = false;

@@ -53,6 +53,7 @@ class CollectionTask final : public ReplicaTask {
   void Tick() override {
     if (!leads_) return;
     collector_.Tick();
+    CheckSomeWaiters();
     const uint64_t now = context_.turn().now_nanos;
     const bool slots_changed = slots_ != context_.machine().slots();
     slots_ = context_.machine().slots();
@@ -95,6 +96,19 @@ class CollectionTask final : public ReplicaTask {
         request, leads_ ? StateOf(request.key) : context_.NotLeader(request));
   }
 
+  // A blind put does not learn that it replaces a stream.
+  void CheckSomeWaiters() {
+    constexpr int kChecksPerTick = 8;
+    auto next = waiters_.upper_bound(checked_);
+    for (int n = 0; n < kChecksPerTick && next != waiters_.end(); ++n) {
+      const auto waiter = next++;
+      checked_ = waiter->first;
+      const auto seen = waiter->second.As<kv::AwaitedVersion>()->version;
+      if (seen != 0 && seen != StateOf(checked_).version) Answer(waiter);
+    }
+    if (next == waiters_.end()) checked_.clear();
+  }
+
   void AnswerUpTo(uint64_t nanos) {
     // Later ones are answered together, so that this loop runs seldom.
     constexpr uint64_t kPauseNanos = 100'000'000;
@@ -110,7 +124,8 @@ class CollectionTask final : public ReplicaTask {
   const std::shared_ptr<kv::CollectionChanges> changes_ =
       std::make_shared<kv::CollectionChanges>();
   std::shared_ptr<const kv::SlotTable> slots_;
-  Waiters waiters_;  // by key
+  Waiters waiters_;      // by key
+  std::string checked_;  // the last key
   uint64_t next_end_nanos_ = UINT64_MAX;
   PageCollector collector_{context_};
 };

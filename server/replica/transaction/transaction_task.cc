@@ -89,6 +89,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
     participant_.Sweep();
     reservations_.Sweep();
     context_.locks().Sweep(swept_nanos_, [this](const kv::Prepared& prepared) {
+      if (prepared.id.piece() != 0) return true;  // its holder has worked long
       return prepared.index ? participant_.IsStuck(prepared)
                             : reservations_.IsLong(prepared.age);
     });

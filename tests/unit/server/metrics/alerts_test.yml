@@ -313,7 +313,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kv739, limit: size}
             exp_annotations:
-              summary: Redis scripts or transactions end at their size limit, which can stop a job queue
+              summary: Redis commands or scripts end at their size limit, which can stop a job queue
               runbook: docs/operating/runbooks.md#kv739scriptatlimit
       - eval_time: 20m
         alertname: Kv739ScriptAtLimit

@@ -27,6 +27,7 @@ TEST(NextStepTest, FollowsItsTable) {
       {kConflict, {.can_reserve = false}, Step::kHalve},
       {kReceiptRejected, shared, Step::kSettle},
       {kDeferredStepRejected, one, Step::kReadAllKeys},
+      {kNeedsPool, shared, Step::kReserveKeys},
       {kNoMemory, one, Step::kWaitForMemory},
       {kNoMemory, shared, Step::kSplitByOwner},
       {kRejected, {}, Step::kHalve},

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -230,6 +231,32 @@ TEST_F(QueueTest, APopTakesItsFirstKeyAlthoughAnotherClientWaitsForIt) {
   client_->Send({"RPUSH low x", "RPUSH high a b c", "BLPOP high low 0"});
   backend_.RunUntilIdle();
   EXPECT_THAT(client_->Take(), ElementsAre(":1", ":3", HasSubstr("high")));
+}
+
+TEST_F(QueueTest, ABlockingCommandTriesOnceBeforeItTimesOut) {
+  const auto waiter = first_.Connect();
+  waiter->Send({"BLPOP a 0"});
+  backend_.RunUntilIdle();
+  EXPECT_EQ(Run(*client_, "BLMOVE a b RIGHT LEFT 0.001"), "*-1");
+  backend_.time_per_reading = absl::Milliseconds(1);
+  client_->Send({"RPUSH a 1 2 3", "BLMOVE a b RIGHT LEFT 0.001"});
+  backend_.RunUntilIdle();
+  EXPECT_THAT(client_->Take(), ElementsAre(":3", "$1 3"));
+  EXPECT_THAT(waiter->Take(), ElementsAre("*2 $1 a $1 1"));
+}
+
+// The listener renews no reservation while it computes.
+TEST_F(QueueTest, ALongCommandReservesItsKeysAgainForThePool) {
+  Other("SADD s " + std::string(100'000, 'm'));
+  std::string line = "SUNIONSTORE k";
+  for (int n = 0; n < 200; ++n) line += " s";
+  backend_.requests.clear();
+  backend_.time_per_reading = absl::Milliseconds(20);
+  EXPECT_EQ(Run(*client_, line), ":1");
+  std::set<uint64_t> holders;
+  for (const kv::Request& request : backend_.requests)
+    holders.insert(request.extension->holder);
+  EXPECT_EQ(holders.size(), 2u);
 }
 
 TEST_F(QueueTest, ARangeByMemberFollowsRisingScores) {

@@ -33,7 +33,8 @@ class FakeScripts : public ScriptPool,
   void Post(absl::AnyInvocable<void(ScriptRunner&)> task) override {
     backend_->Post([this, task = std::move(task)]() mutable { task(*this); });
   }
-  absl::Status Evaluate(absl::string_view request, Handler handler) override {
+  absl::Status Evaluate(absl::string_view request, Handler handler,
+                        absl::FunctionRef<bool()> /*may_run*/) override {
     std::string answer;
     bool failed = false;
     EXPECT_TRUE(ServeScriptPass(

@@ -1,0 +1,152 @@
+// What commands do at a limit: readers make progress, and errors are counted.
+#include <gmock/gmock.h>
+
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "tests/unit/server/redis/session_fixture.h"
+
+namespace kv739::redis {
+namespace {
+
+class LimitsTest : public ::testing::Test {
+ protected:
+  static constexpr size_t kLimit = 16 << 20;
+  static constexpr size_t kElements = 50;
+
+  LimitsTest() {
+    server_.services.report_limit = [this](auto...) { ++reported_; };
+  }
+
+  std::string Call(const std::vector<std::string>& lines) {
+    client_->Send(lines);
+    backend_.RunUntilIdle();
+    return client_->Take().at(lines.size() - 1);
+  }
+  // The stream s with the group g, and the hash h. Each exceeds the limit.
+  void Fill() {
+    Call({"XGROUP CREATE s g 0 MKSTREAM"});
+    for (size_t n = 1; n <= kElements; ++n) {
+      Call({absl::StrCat("XADD s ", n, "-7 f ", large_),
+            absl::StrCat("HSET h ", n, "-7 ", large_)});
+    }
+  }
+  // The ids and fields of Fill() in a reply.
+  static std::vector<std::string> IdsIn(const std::string& reply) {
+    std::vector<std::string> ids = absl::StrSplit(reply, ' ');
+    std::erase_if(ids, [](auto& word) { return !absl::EndsWith(word, "-7"); });
+    return ids;
+  }
+  // Repeats `line`, with the last id for "@", until it has had `count` ids.
+  void ExpectProgress(const std::string& line, size_t count = kElements) {
+    std::vector<std::string> ids;
+    for (size_t calls = 0; ids.size() < count; ++calls) {
+      ASSERT_LT(calls, 10u);
+      const std::string last = ids.empty() ? "0" : ids.back();
+      const auto more = IdsIn(Call({absl::StrReplaceAll(line, {{"@", last}})}));
+      ASSERT_LT(more.size(), count);
+      ids.insert(ids.end(), more.begin(), more.end());
+    }
+    for (size_t n = 0; n < ids.size(); ++n)
+      ASSERT_EQ(ids[n], absl::StrCat(n + 1, "-7"));
+    EXPECT_EQ(reported_, 0);
+  }
+
+  const std::string large_ = std::string(400'000, 'x');
+  FakeBackend backend_;
+  TestServer server_{&backend_,
+                     {.max_command_bytes = kLimit,
+                      .transaction_bytes = 2 * kLimit,
+                      .read_memory = kLimit}};
+  std::unique_ptr<TestConnection> client_ = server_.Connect();
+  int reported_ = 0;
+};
+
+TEST_F(LimitsTest, ReadersOfAStreamGetWhatFits) {
+  Fill();
+  ExpectProgress("XREAD STREAMS s @");
+  ExpectProgress("XREADGROUP GROUP g c BLOCK 5 STREAMS s >");
+  ExpectProgress("XREADGROUP GROUP g c STREAMS s @");
+  EXPECT_THAT(Call({"XPENDING s g"}), ::testing::StartsWith("*4 :50 "));
+}
+
+TEST_F(LimitsTest, AReplyThatFitsIsWhole) {
+  Fill();
+  EXPECT_EQ(IdsIn(Call({"XREADGROUP GROUP g c COUNT 35 STREAMS s >"})).size(),
+            35u);
+}
+
+TEST_F(LimitsTest, AGroupDeliversOnlyWhatItCanRecord) {
+  constexpr size_t kEntries = 12'000;
+  std::vector<std::string> lines = {"XGROUP CREATE s g 0 MKSTREAM"};
+  for (size_t n = 1; n <= kEntries; ++n)
+    lines.push_back(absl::StrCat("XADD s ", n, "-7 f v"));
+  Call(lines);
+  ExpectProgress(
+      "XREADGROUP GROUP g " + std::string(1000, 'c') + " STREAMS s >",
+      kEntries);
+}
+
+TEST_F(LimitsTest, AnExecReturnsTheEntriesThatItHasDelivered) {
+  Fill();
+  backend_.Put("k", std::string(900'000, 'x'));
+  const size_t returned =
+      IdsIn(
+          Call({"MULTI", "GET k", "XREADGROUP GROUP g c STREAMS s >", "EXEC"}))
+          .size();
+  EXPECT_GT(returned, 0u);
+  EXPECT_THAT(Call({"XPENDING s g"}),
+              ::testing::StartsWith(absl::StrCat("*4 :", returned, " ")));
+}
+
+TEST_F(LimitsTest, ACursorContinuesAfterWhatFits) {
+  Fill();
+  ExpectProgress("XREADGROUP GROUP g c STREAMS s >");
+  for (const char* line : {"XAUTOCLAIM s g other 0 @", "HSCAN h @ COUNT 100"}) {
+    std::set<std::string> ids;
+    std::string cursor = "0";
+    do {
+      const std::string reply =
+          Call({absl::StrReplaceAll(line, {{"@", cursor}})});
+      ASSERT_EQ(reply[0], '*') << reply;
+      const std::vector<std::string> start =
+          absl::StrSplit(reply, absl::MaxSplits(' ', 3));
+      cursor = start[2];
+      for (const std::string& id : IdsIn(start[3])) ids.insert(id);
+    } while (cursor != "0" && cursor != "0-0");
+    EXPECT_EQ(ids.size(), kElements) << line;
+  }
+}
+
+TEST_F(LimitsTest, EachErrorAtALimitIsCountedOnce) {
+  Fill();
+  backend_.Put("k", large_);
+  const auto repeated = [](std::string line, int count, bool numbered) {
+    for (int n = 0; n < count; ++n)
+      absl::StrAppend(&line, " k", numbered ? absl::StrCat(n) : "");
+    return line;
+  };
+  const std::string word(5000, 'w');
+  for (const std::string& line : std::vector<std::string>{
+           "XRANGE s - +", "HGETALL h", repeated("MGET", 50, false),
+           "SET " + word + " v", "SETRANGE k 1024000 x",
+           "PUBLISH " + word + " m", "SUBSCRIBE " + word, "KEYS " + word,
+           "HSCAN h 0 MATCH " + word, "XGROUP CREATECONSUMER s g " + word,
+           "SRANDMEMBER none -2000000", repeated("WATCH", 501, true),
+           repeated("BLPOP", 1001, true) + " 1", "EVAL SET_" + word + "_v 0"}) {
+    reported_ = 0;
+    EXPECT_THAT(Call({line}).substr(0, 99), ::testing::StartsWith("-ERR"));
+    EXPECT_EQ(reported_, 1) << line.substr(0, 30);
+  }
+  reported_ = 0;
+  for (const char* line : {"GET", "INCR k", "XTRIM s MAXLEN ~ 1 LIMIT -1"})
+    EXPECT_THAT(Call({line}), ::testing::StartsWith("-ERR"));
+  EXPECT_EQ(reported_, 0);
+}
+
+}  // namespace
+}  // namespace kv739::redis
