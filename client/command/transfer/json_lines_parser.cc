@@ -2,7 +2,9 @@
 // string or {"base64": "..."}. A key that expires also has `ttl_ms`, and
 // one that holds a hash has `hash`. A collection has `type` and `elements`
 // instead of `value` (docs/guides/export.md).
+#include <algorithm>
 #include <bitset>
+#include <charconv>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
@@ -13,10 +15,12 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "client/command/transfer/parser.h"
 #include "kv/base/types.h"
 #include "kv/collection/members.h"
 #include "kv/request/hash_value.h"
+#include "kv/text/text.h"
 
 namespace kv739::command::transfer {
 namespace {
@@ -236,7 +240,73 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   size_t error_position_ = 0;
 };
 
+// Parses the usual lines many times faster than nlohmann::json, which copies
+// strings byte by byte. It accepts only a subset of JSON: objects, unsigned
+// integers, and strings without \u.
+class SubsetParser {
+ public:
+  SubsetParser(absl::string_view line, Record* record)
+      : rest_(line), handler_(record) {}
+
+  bool Parse() {
+    uint8_t lowest = ' ';
+    for (const char c : rest_) lowest = std::min<uint8_t>(lowest, c);
+    return lowest == ' ' && IsUtf8(rest_) && Value() && rest_.empty();
+  }
+
+ private:
+  bool Consume(absl::string_view symbol) {
+    rest_ = absl::StripLeadingAsciiWhitespace(rest_);
+    return absl::ConsumePrefix(&rest_, symbol);
+  }
+  // The handler limits the depth.
+  bool Value() {
+    if (Consume("\"")) return RestOfString() && handler_.string(text_);
+    if (!Consume("{")) return Number();
+    bool good = handler_.start_object(0);
+    for (bool more = true; good && more; more = Consume(",")) {
+      good = Consume("\"") && RestOfString() && handler_.key(text_) &&
+             Consume(":") && Value();
+    }
+    return good && Consume("}") && handler_.end_object();
+  }
+  bool Number() {
+    uint64_t number = 0;
+    const auto [end, error] =
+        std::from_chars(rest_.begin(), rest_.end(), number);
+    if (error != std::errc() || rest_.front() == '0') return false;
+    rest_.remove_prefix(end - rest_.begin());
+    return handler_.number_unsigned(number);
+  }
+  bool RestOfString() {
+    constexpr absl::string_view kEscapes = "\"\\/bfnrt";
+    constexpr absl::string_view kEscaped = "\"\\/\b\f\n\r\t";
+    text_.clear();
+    absl::string_view part;  // up to a quote; none is left if that was escaped
+    while (part.empty()) {
+      part = rest_.substr(0, rest_.find('"') + 1);
+      if (part.empty()) return false;
+      rest_.remove_prefix(part.size());
+      for (size_t at = 0; (at = part.find('\\')) < part.size();) {
+        const size_t escape = kEscapes.find(part[at + 1]);
+        if (escape >= kEscapes.size()) return false;
+        text_.append(part.data(), at).push_back(kEscaped[escape]);
+        part.remove_prefix(at + 2);
+      }
+    }
+    text_.append(part.data(), part.size() - 1);
+    return true;
+  }
+
+  absl::string_view rest_;
+  ObjectHandler handler_;
+  std::string text_;
+};
+
 void ParseObject(absl::string_view line, Record* record) {
+  if (SubsetParser(line, record).Parse()) return;
+  const uint64_t number = std::exchange(*record, {}).line;
+  record->line = number;
   ObjectHandler handler(record);
   // The library takes a NUL byte for the end of its input.
   if (!absl::StrContains(line, '\0') &&

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -96,6 +97,37 @@ TEST(ImportInput, EntriesOfAnHttpScanAreRead) {
       ReadAll(R"({"key":"a","value":"1","version":5,"version_string":"5"})")
           .pairs,
       ElementsAre(::testing::Pair("a", "1")));
+}
+
+// A line that begins with a tab is left to nlohmann::json.
+TEST(ImportInput, TheFastParserAgreesWithTheLibrary) {
+  const std::vector<std::string> lines = {
+      R"({"key":"a\"\\","value":"\/\b\f\n\r\té","ttl_ms":10,"version":70})",
+      R"({ "key": {"base64": "YQ=="}, "value": "", "version": 18446744073709551615})"};
+  const auto read = [](const std::string& line) {
+    std::istringstream in(line);
+    RecordReader reader(&in, {Format::kJsonLines});
+    Record record;
+    EXPECT_TRUE(reader.Next(&record)) << line;
+    return std::tuple(record.line, record.bad(), record.key, record.value,
+                      record.ttl_ms);
+  };
+  for (const std::string& line : lines) {
+    EXPECT_FALSE(std::get<1>(read(line))) << line;
+    for (size_t at = 0; at <= line.size(); ++at) {
+      for (const char* piece :
+           {"",     "\"",           "\\",    "\\u0041", "0", "9",
+            "-",    ".5",           "e1",    ",",       ":", " ",
+            "\t",   "\f",           "{",     "}",       "[", "\x7f",
+            "\xc3", "\xed\xa0\x80", "\ufeff"}) {
+        for (const size_t removed : {0, 1}) {
+          const std::string changed =
+              std::string(line).replace(at, removed, piece);
+          ASSERT_EQ(read(" " + changed), read("\t" + changed)) << changed;
+        }
+      }
+    }
+  }
 }
 
 TEST(Records, WhatIsEncodedIsReadBack) {
