@@ -13,8 +13,10 @@ ChainWriter::ChainWriter(FileSequence* files, std::string folder, Chain chain)
 
 void ChainWriter::AddPage(const kv::ScanPage& page) {
   for (const kv::ScanPage::Entry& entry : page.entries) {
-    if (base_ == nullptr)
-      base_ = RecordWriter::Create(files_.repository->key());
+    if (base_ == nullptr) {  // the last page goes beyond `file_bytes`
+      base_ = RecordWriter::Create(files_.repository->key(),
+                                   files_.file_bytes / 8 * 9);
+    }
     base_->Add({entry.View(), Record::Kind::kPut,
                 kv::SlotOf(chain_.head.function, entry.key), entry.key});
   }

@@ -4,6 +4,7 @@
 #include <zstd.h>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/compression_level.h"
 #include "kv/base/invariant.h"
 
 namespace kv739::kv {
@@ -12,7 +13,6 @@ namespace {
 constexpr uint8_t kChunkFormat = 1;
 constexpr uint8_t kLastFlag = 1;
 constexpr size_t kChecksumBytes = 8;
-constexpr int kCompressionLevel = 1;  // the network is faster than level 3
 
 absl::Status NoChunk(absl::string_view what) {
   return absl::DataLossError(absl::StrCat("corrupt snapshot chunk: ", what));
@@ -68,9 +68,9 @@ absl::Status ChunkEncoder::Encode(const ChunkHeader& header,
   }
   const size_t begin = chunk->size();
   chunk->resize(begin + ZSTD_compressBound(records.size()));
-  const size_t size =
-      ZSTD_compressCCtx(context_, chunk->data() + begin, chunk->size() - begin,
-                        records.data(), records.size(), kCompressionLevel);
+  const size_t size = ZSTD_compressCCtx(
+      context_, chunk->data() + begin, chunk->size() - begin, records.data(),
+      records.size(), ChooseZstdLevel(context_, records));
   if (ZSTD_isError(size)) {
     return absl::InternalError(absl::StrCat("zstd: ", ZSTD_getErrorName(size)));
   }

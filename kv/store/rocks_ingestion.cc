@@ -62,8 +62,9 @@ class RocksIngestion : public Ingestion {
   std::unique_ptr<rocksdb::SstFileWriter> writer_;  // of the last one
   std::string file_begin_;
   std::string last_;
-  absl::Status error_;     // of a file that could not be written
-  bool complete_ = false;  // no more Put
+  uint64_t raw_bytes_ = 0;  // of the last file
+  absl::Status error_;      // of a file that could not be written
+  bool complete_ = false;   // no more Put
 };
 
 RocksIngestion::~RocksIngestion() {
@@ -73,8 +74,13 @@ RocksIngestion::~RocksIngestion() {
 }
 
 absl::Status RocksIngestion::OpenFile(absl::string_view begin) {
-  // Compressed as the store's last level is.
-  const rocksdb::Options options = db_->GetOptions();
+  // Compressed as the store's last level is, unless the previous file hardly
+  // shrank. Every fourth file tries again.
+  rocksdb::Options options = db_->GetOptions();
+  if (kIngestedFileBytes > std::exchange(raw_bytes_, 0) / 32 * 31 &&
+      files_.size() % 4 != 0) {
+    options.compression_per_level = {rocksdb::kNoCompression};
+  }
   writer_ = std::make_unique<rocksdb::SstFileWriter>(
       rocksdb::EnvOptions(options), options);
   file_begin_ = std::string(begin);
@@ -114,6 +120,7 @@ absl::Status RocksIngestion::Put(absl::string_view key,
   if (error_.ok()) {
     error_.Update(ToStatus(writer_->Put(ToSlice(key), ToSlice(value))));
   }
+  raw_bytes_ += key.size() + value.size();
   last_.assign(key.data(), key.size());
   return error_;
 }

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/cipher.h"
 #include "kv/base/coding.h"
+#include "kv/base/compression_level.h"
 #include "kv/base/invariant.h"
 
 namespace kv739::backup {
@@ -97,8 +98,6 @@ BlockWriter::BlockWriter(FileContent content,
                          uint8_t format)
     : file_(kMagic), zstd_(ZSTD_createCCtx()) {
   KV739_KV_CHECK(zstd_ != nullptr, "there is memory for zstd");
-  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, 1);
-  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
   file_.push_back(static_cast<char>(format));
   file_.push_back(static_cast<char>(content));
   file_.push_back(static_cast<char>(key.has_value()));
@@ -112,6 +111,9 @@ BlockWriter::~BlockWriter() = default;
 void BlockWriter::Append(absl::string_view block, bool last) {
   const size_t bound = ZSTD_compressBound(block.size());
   if (frame_.size() < bound + kTagBytes) frame_.resize(bound + kTagBytes);
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel,
+                         kv::ChooseZstdLevel(zstd_.get(), block));
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
   size_t size = ZSTD_compress2(zstd_.get(), frame_.data(), bound, block.data(),
                                block.size());
   KV739_KV_CHECK(!ZSTD_isError(size), "a block can be compressed");

@@ -51,6 +51,7 @@ class BlockWriter {
               uint8_t format = kFirstFileFormat);
   ~BlockWriter();
 
+  void Reserve(size_t file_bytes) { file_.reserve(file_bytes); }
   void Add(absl::string_view block) { Append(block, /*last=*/false); }
   std::string Finish(absl::string_view last_block);
 

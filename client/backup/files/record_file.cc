@@ -51,8 +51,11 @@ bool ReadRecord(kv::Reader* in, Record* record) {
 
 class BlockRecordWriter final : public RecordWriter {
  public:
-  explicit BlockRecordWriter(const std::optional<EncryptionKey>& key)
-      : blocks_(FileContent::kRecords, key) {}
+  BlockRecordWriter(const std::optional<EncryptionKey>& key,
+                    uint64_t expected_bytes)
+      : blocks_(FileContent::kRecords, key) {
+    blocks_.Reserve(expected_bytes);
+  }
 
   void Add(const Record& record) override {
     const size_t size =
@@ -76,8 +79,8 @@ class BlockRecordWriter final : public RecordWriter {
 }  // namespace
 
 std::unique_ptr<RecordWriter> RecordWriter::Create(
-    const std::optional<EncryptionKey>& key) {
-  return std::make_unique<BlockRecordWriter>(key);
+    const std::optional<EncryptionKey>& key, uint64_t expected_bytes) {
+  return std::make_unique<BlockRecordWriter>(key, expected_bytes);
 }
 
 absl::Status RecordReader::Open(std::string name, std::string file,

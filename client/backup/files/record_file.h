@@ -33,8 +33,9 @@ struct Record : kv::ItemView {
 // Compresses as records come in.
 class RecordWriter {
  public:
+  // A file of up to `expected_bytes` is never copied as it grows.
   static std::unique_ptr<RecordWriter> Create(
-      const std::optional<EncryptionKey>& key);
+      const std::optional<EncryptionKey>& key, uint64_t expected_bytes = 0);
   virtual ~RecordWriter() = default;
 
   virtual void Add(const Record& record) = 0;  // in their order

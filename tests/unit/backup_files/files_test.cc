@@ -18,6 +18,7 @@
 #include "client/backup/files/prune.h"
 #include "client/backup/files/record_reader.h"
 #include "client/backup/files/verify.h"
+#include "kv/base/compression_level.h"
 #include "kv/base/fields.h"
 #include "kv/base/text_encoding.h"
 #include "tests/support/backup_builder.h"
@@ -49,6 +50,44 @@ std::string WithFreshChecksum(std::string file) {
   file.resize(file.size() - 8);
   AppendFileChecksum(&file);
   return file;
+}
+
+// 200 kB of records with a key and a random value of these many symbols.
+std::string RandomRecords(uint32_t symbols) {
+  std::mt19937 random(symbols);
+  std::string bytes;
+  for (int key = 0; key < 200; ++key) {
+    absl::StrAppend(&bytes, "key:", key);
+    for (int n = 0; n < 1000; ++n)
+      bytes += static_cast<char>(random() % symbols);
+  }
+  return bytes;
+}
+
+TEST(Compression, IsFastOnlyForWhatDoesNotShrink) {
+  const std::unique_ptr<ZSTD_CCtx, FreeZstdContext> zstd(ZSTD_createCCtx());
+  const std::string noise = RandomRecords(256);
+  const std::string text = RandomRecords(64);
+  EXPECT_EQ(kv::ChooseZstdLevel(zstd.get(), noise), kv::kFastZstdLevel);
+  for (const std::string& bytes :
+       {text, noise + text, text + noise, noise.substr(0, 1000)}) {
+    EXPECT_EQ(kv::ChooseZstdLevel(zstd.get(), bytes), kv::kNormalZstdLevel);
+  }
+}
+
+TEST(Compression, EachBlockHasItsOwnLevelAndAChecksum) {
+  const std::string noise = RandomRecords(256);
+  const std::string bytes = noise + noise.substr(0, 100'000) + RandomRecords(2);
+  const std::string file = EncodeSmallFile(FileContent::kNotice, bytes, {});
+  EXPECT_LT(file.size(), 320'000U);
+  EXPECT_TRUE(DecodeSmallFile("f", file, FileContent::kNotice, {}).value() ==
+              bytes);
+  std::string changed = file;
+  changed[5000] ^= 1;
+  EXPECT_TRUE(Fails(
+      DecodeSmallFile("f", WithFreshChecksum(changed), FileContent::kNotice, {})
+          .status(),
+      Code::kDataLoss, "cannot be decompressed"));
 }
 
 class BackupFiles : public testing::Test {
