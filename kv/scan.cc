@@ -57,6 +57,11 @@ using raft::GroupId;
 
 using Place = std::pair<uint32_t, absl::string_view>;  // slot and key
 
+// Only backups and restores ask for pages, and they read each key once.
+CacheUse CacheUseOf(const ScanRequest& request) {
+  return request.kinds == KeyKinds::kPages ? CacheUse::kLeave : CacheUse::kFill;
+}
+
 class Pager {
  public:
   Pager(const View& view, GroupId group, const ScanRequest& request,
@@ -70,7 +75,7 @@ class Pager {
         max_bytes_(request.byte_limit()),
         cursor_(view.NewCursor(SlotBegin(group, request.slot),
                                SlotBegin(group, request.end_slot),
-                               CacheUse::kFill)) {}
+                               CacheUseOf(request))) {}
 
   absl::Status Run() {
     absl::Status status = rules_.Read(view_, group_, request_);

@@ -161,6 +161,7 @@ bool ReadEndOfOperation(uint8_t flags, Reader* in, Request* request) {
 }
 
 void AppendPage(const ScanPage& page, std::string* out) {
+  out->reserve(out->size() + page.bytes);
   AppendVarint(out, page.entries.size());
   for (const ScanPage::Entry& entry : page.entries) {
     AppendBytes(out, entry.key);

@@ -68,6 +68,15 @@ class RocksFileSystem::RandomAccessFile
     if (RocksMultiGet::Orders(target(), {blocks, count})) return IOStatus::OK();
     return target()->MultiRead(blocks, count, options, debug);
   }
+  // RocksDB calls this once an iterator reads consecutive blocks. If it is
+  // refused, the iterator reads ahead into a buffer that grows to 256 KiB, and
+  // no longer makes a system call for each block. Large blocks need no buffer.
+  IOStatus Prefetch(uint64_t offset, size_t size, const IOOptions& options,
+                    IODebugContext* debug) override {
+    constexpr size_t kMaxFirstReadahead = 32 << 10;
+    if (size <= kMaxFirstReadahead) return IOStatus::NotSupported();
+    return target()->Prefetch(offset, size, options, debug);
+  }
 
  private:
   IOStatus ReadCached(uint64_t offset, absl::Span<char> out,

@@ -42,6 +42,12 @@ class WatchedCache : public rocksdb::Cache {
   const char* Name() const override { return cache_->Name(); }
   Status Insert(const Slice& key, void* value, size_t charge, DeleterFn deleter,
                 Handle** handle, Priority priority) override {
+    // An empty entry accounts for a block that a scan holds. For a small block,
+    // that costs more than it is worth, and RocksDB ignores the rejection.
+    if (value == nullptr && charge < (16 << 10)) {
+      ReadWatch::OnInsert();
+      return Status::Incomplete();
+    }
     return Seen(cache_->Insert(key, value, charge, deleter, handle, priority));
   }
   Status Insert(const Slice& key, void* value, const CacheItemHelper* helper,

@@ -101,6 +101,47 @@ TEST_P(ScanTest, AnEmptyGroupHasOneEmptyPage) {
   EXPECT_EQ(page.next_slot, kSlotCount);
 }
 
+// Notes whether a cursor fills the caches.
+class CacheUseView : public View {
+ public:
+  explicit CacheUseView(std::unique_ptr<View> view) : view_(std::move(view)) {}
+  absl::StatusOr<bool> Get(absl::string_view key,
+                           std::string* value) const override {
+    return view_->Get(key, value);
+  }
+  std::unique_ptr<Cursor> NewCursor(absl::string_view begin,
+                                    absl::string_view end,
+                                    CacheUse cache) const override {
+    fills = fills || cache == CacheUse::kFill;
+    return view_->NewCursor(begin, end, cache);
+  }
+  std::unique_ptr<Cursor> NewReverseCursor(absl::string_view, absl::string_view,
+                                           CacheUse) const override {
+    return nullptr;
+  }
+  RangeEstimate Estimate(absl::string_view, absl::string_view) const override {
+    return {};
+  }
+
+  mutable bool fills = false;
+
+ private:
+  const std::unique_ptr<View> view_;
+};
+
+TEST_P(ScanTest, ABackupDoesNotFillTheCaches) {
+  Put("k", "v");
+  for (const KeyKinds kinds : {KeyKinds::kLong, KeyKinds::kPages}) {
+    const CacheUseView view(group_.engine().NewView());
+    ScanRequest request;
+    request.kinds = kinds;
+    ScanPage page;
+    ASSERT_TRUE(group_.machine().Scan(view, request, &page).ok());
+    EXPECT_EQ(page.entries.size(), 1U);
+    EXPECT_EQ(view.fills, kinds == KeyKinds::kLong);
+  }
+}
+
 TEST_P(ScanTest, NeighboursAndSessionsAreNotSeen) {
   for (uint64_t other : {6, 8}) {
     const raft::GroupId id(other);

@@ -4,13 +4,17 @@
 #include <gtest/gtest.h>
 #include <rocksdb/env.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
 #include <filesystem>
+#include <functional>
 #include <map>
 #include <memory>
+#include <random>
 #include <string>
 #include <thread>
 #include <utility>
@@ -209,6 +213,57 @@ TEST(StoreFaults, AFileThatCannotBeReadIsNotTakenOver) {
     writes.Check(*store.get());
   });
   EXPECT_GT(refused, 0);
+}
+
+TEST(StoreReads, AScanReadsManyBlocksAtOnce) {
+  Store store;
+  ASSERT_TRUE(store.Open().ok());
+  constexpr int kBlocks = 1000;
+  const auto fill = [](Batch* batch) {
+    for (int n = 0; n < 4 * kBlocks; ++n) {
+      batch->Put(absl::StrCat(10'000 + n), std::string(1000, 'v'));
+    }
+  };
+  ASSERT_TRUE(store.get()->ApplySorted(fill).ok());
+  const int64_t before = store.files()->reads();
+  int keys = 0;
+  const auto count = [&keys](absl::string_view, absl::string_view) {
+    return ++keys > 0;
+  };
+  EXPECT_TRUE(store.get()->NewView()->Scan("1", "2", count).ok());
+  EXPECT_EQ(keys, 4 * kBlocks);
+  EXPECT_LT(store.files()->reads() - before, kBlocks / 10);
+}
+
+// Ingests a full file of values of which `random_bytes` of 1000 are random, and
+// then 4 MB of zeros. Returns the size of the second file.
+uint64_t SizeOfSecondFile(size_t random_bytes) {
+  Store store;
+  EXPECT_TRUE(store.Open().ok());
+  const std::string dir = store.path() + "/in";
+  const auto ingestion = store.get()->NewIngestion("1", "2", dir).value();
+  std::mt19937_64 random(1);
+  int key = 10'000'000;
+  while (!std::filesystem::exists(dir + "/ingestion-1-1.sst")) {
+    for (int n = 0; n < 100; ++n) {
+      std::array<uint64_t, 125> words = {};
+      std::generate_n(words.begin(), random_bytes / 8, std::ref(random));
+      const absl::string_view value(reinterpret_cast<char*>(words.data()),
+                                    sizeof words);
+      if (!ingestion->Put(absl::StrCat(++key), value).ok()) return 0;
+    }
+  }
+  for (int n = 0; n < 4000; ++n) {
+    EXPECT_TRUE(
+        ingestion->Put(absl::StrCat(++key), std::string(1000, '\0')).ok());
+  }
+  EXPECT_TRUE(ingestion->Commit().ok());
+  return store.get()->file_bytes() - store.get()->LargestFileBytes();
+}
+
+TEST(StoreIngestion, StopsCompressingAfterAFileThatDidNotShrink) {
+  EXPECT_GT(SizeOfSecondFile(1000), 4'000'000U);
+  EXPECT_LT(SizeOfSecondFile(800), 1'000'000U);
 }
 
 absl::Status PutAndFlush(Engine* engine, int number) {
