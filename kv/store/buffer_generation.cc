@@ -84,6 +84,7 @@ const BufferGeneration::Sequence& BufferGeneration::Sorted() const {
 std::shared_ptr<const BufferGeneration> BufferGeneration::Merge(
     const BufferGeneration& older, const BufferGeneration& newer) {
   auto merged = std::make_shared<BufferGeneration>();
+  merged->merged = true;
   merged->number = newer.number;
   merged->stamp = newer.stamp;
   merged->ranges = older.ranges;

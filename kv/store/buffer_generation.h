@@ -24,6 +24,7 @@ class BufferGeneration {
   // At their positions: about as they were written, and so as they lie in
   // memory.
   std::vector<RecordRef> records;
+  bool merged = false;  // then they are in the order of their keys instead
   DeletedRanges ranges;
   DeletionStamp stamp = 0;  // the table's, when the generation was frozen
   uint64_t cost = 0;

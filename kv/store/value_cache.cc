@@ -98,11 +98,14 @@ void ValueCache::WrittenOut(const BufferGeneration& generation) {
       some[count] = rest[0].get();
       hashes[count++] = rest[0]->hash();
     }
+    const bool bulk = !generation.merged && count > some.size() / 2 &&
+                      std::ranges::is_sorted(some.begin(), some.begin() + count,
+                                             {}, &BufferRecord::key);
     Prefetch({hashes.data(), count});
     for (const BufferRecord* record : absl::MakeSpan(some).first(count)) {
       Shard& shard = *shards_[ShardOf(record->hash())];
       const std::lock_guard lock(shard.mutex);
-      if (!record->plain() ||
+      if (bulk || !record->plain() ||
           generation.ranges.Covers(record->key(), record->stamp())) {
         shard.ring.Erase(record->hash());
       } else {

@@ -6,6 +6,9 @@
 // Such a read may be overtaken by a change of its key, so it counts only if
 // nothing has changed below meanwhile.
 //
+// Keys that are written in the store's order stay out. That order is by hash,
+// so they come from a restore or a slot move, and would evict what is in use.
+//
 // Threads: any. No lock is held while the engine below is read.
 #ifndef KV739_KV_STORE_VALUE_CACHE_H_
 #define KV739_KV_STORE_VALUE_CACHE_H_

@@ -183,6 +183,35 @@ TEST_P(ValueCacheTest, ASnapshotCountsFromTheMomentThatItIsBelow) {
   });
 }
 
+// Writes out 100 keys, and returns how many of them must then be read below.
+int MissesAfterWriting(int stride, bool merge) {
+  OneValueEngine below;
+  ValueCache cache(&below, 1 << 20);
+  std::string value;
+  EXPECT_TRUE(cache.Get(WithHash("100"), &value).ok());  // caches "old"
+  below.value = "new";
+  below.reads = 0;
+  BufferGeneration generation;
+  for (int n = 0; n < 100; ++n) {
+    const std::string key = absl::StrCat(100 + n * stride % 100);
+    generation.records.push_back(
+        RecordRef::Make(HashKey(key), key, "new", false));
+  }
+  const auto merged = BufferGeneration::Merge({}, generation);
+  cache.WrittenOut(merge ? *merged : generation);
+  for (const RecordRef& record : generation.records) {
+    EXPECT_TRUE(cache.Get(WithHash(record->key()), &value).ok());
+    EXPECT_EQ(value, "new");
+  }
+  return below.reads;
+}
+
+TEST(BulkWrites, KeysInTheOrderOfTheStoreAreNotCached) {
+  EXPECT_GT(MissesAfterWriting(/*stride=*/1, /*merge=*/false), 90);
+  EXPECT_EQ(MissesAfterWriting(/*stride=*/37, /*merge=*/false), 0);
+  EXPECT_EQ(MissesAfterWriting(/*stride=*/37, /*merge=*/true), 0);
+}
+
 TEST(WhereReadsGo, TheBufferKnowsOfTheLatest) {
   const auto engine = NewBufferedEngine(NewMemoryEngine(), {});
   const auto batch = engine->NewBatch();
