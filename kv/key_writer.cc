@@ -67,6 +67,15 @@ void KeyWriter::Rollback() {
   expired_keys_ = expired_keys_before_;
 }
 
+absl::Status KeyWriter::Read(Item* item) {
+  // A miss is costly, so the keys after the first one are not tried.
+  const Engine* const caches = cold_.keys.empty() ? &engine_ : nullptr;
+  if (!MayDefer() || PendingWrites::ReadCached(caches, item))
+    return pending_.Read(engine_, item);
+  Defer(item->key());
+  return absl::OkStatus();
+}
+
 void KeyWriter::SetClock(Millis now, raft::Index index) {
   clock_.now = std::max(clock_.now, now);
   clock_.set_at = index;
@@ -260,8 +269,6 @@ void KeyWriter::NoteCollection(absl::string_view key, const StoredValue& old,
 }
 
 absl::Status KeyWriter::Reindex(const std::vector<std::string>& keys) {
-  for (const std::string& key : keys) pending_.Name(key)->Want();
-  pending_.ReadTogether(engine_);
   for (const std::string& key : keys) {
     Item* const item = pending_.Name(key);
     absl::Status status = Read(item);

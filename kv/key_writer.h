@@ -39,6 +39,12 @@ struct CollectionChanges {
   std::vector<std::string> dropped;
 };
 
+// Keys that must be fetched from the disk (docs/internals/threads.md).
+struct ColdKeys {
+  std::vector<std::string> keys;
+  bool joins_hashes = false;  // so the pages of large hashes are needed too
+};
+
 class KeyWriter {
  public:
   using Item = PendingWrites::Item;
@@ -110,7 +116,18 @@ class KeyWriter {
   bool Serves(const Item& item) const {
     return slots_ == nullptr || slots_->served[item.slot()];
   }
-  absl::Status Read(Item* item) { return pending_.Read(engine_, item); }
+  // If MayDefer(), an uncached key appears to be missing and goes to cold(), so
+  // the batch must be rolled back. An entry is deferred only once.
+  absl::Status Read(Item* item);
+  void DeferColdKeys() { deferred_ = {}; }
+  bool MayDefer() const {
+    return !cold_.keys.empty() || meta_.applied.index >= deferred_;
+  }
+  void Defer(absl::string_view key) {
+    deferred_ = meta_.applied.index + 1;
+    cold_.keys.emplace_back(key);
+  }
+  ColdKeys& cold() { return cold_; }
   void Spill(Item* item) { pending_.Spill(batch_, item); }
   // The item was read.
   bool IsDue(const Item& item) const {
@@ -163,6 +180,8 @@ class KeyWriter {
   FeedWriter feed_;
   KeyIndex index_;
   UsageTracker usage_;
+  ColdKeys cold_;
+  raft::Index deferred_{UINT64_MAX};  // the last entry that was deferred
   ClockState clock_;
   ClockState clock_before_;
   NewExpiries new_expiries_;

@@ -98,6 +98,15 @@ void PendingWrites::ReadTogether(const Engine& engine) {
   }
 }
 
+bool PendingWrites::ReadCached(const Engine* engine, Item* item) {
+  if (item->known_ || engine == nullptr) return item->known_;
+  KeyRead read{item->data_key(), &item->borrowed_};
+  engine->ReadCached({&read, 1});
+  if (read.done && !read.found) item->read_ = item->known_ = true;
+  if (read.done && read.found) item->Decode();
+  return read.done;
+}
+
 absl::Status PendingWrites::Read(const Engine& engine, Item* item) {
   if (item->known_) {
     if (spilled_) [[unlikely]]

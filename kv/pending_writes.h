@@ -93,6 +93,8 @@ class PendingWrites {
   // Reads what was named since, is wanted and not known, as far as that is
   // cheaper together; Read() does the rest, and says what is wrong.
   void ReadTogether(const Engine& engine);
+  // False if the item is not known, and `engine` is null or needs the disk.
+  static bool ReadCached(const Engine* engine, Item* item);
   // Reads the item unless it is known. DATA_LOSS for a record that is none.
   absl::Status Read(const Engine& engine, Item* item);
   // For an entry that needs many values at once; see Batch::Spill().

@@ -159,6 +159,8 @@ class StateMachineImpl : public StateMachine {
     return read_bytes;
   }
 
+  void DeferColdKeys() override { keys_.DeferColdKeys(); }
+  ColdKeys TakeColdKeys() override { return std::exchange(keys_.cold(), {}); }
   LogPosition applied() const override { return meta_.applied; }
   const raft::Configuration& configuration() const override {
     return configuration_;
@@ -229,6 +231,7 @@ class StateMachineImpl : public StateMachine {
       absl::Status status = ApplyChunk(entries.subspan(0, kChunk), results);
       if (!status.ok()) return status;
     }
+    if (!keys_.cold().keys.empty()) return absl::UnavailableError("cold keys");
     keys_.WriteTo();
     transactions_->WriteTo(batch_.get());
     if (!KV739_PLANTED(K2_sessions_not_stored)) {
@@ -493,6 +496,7 @@ class StateMachineImpl : public StateMachine {
 
   TransactionApplier Transactions(const Command& command, LogPosition entry,
                                   ApplyResult* result) {
+    keys_.cold().joins_hashes |= command.joins_hashes;
     return {&keys_,       transactions_.get(),
             batch_.get(), &applied_transactions_,
             entry,        command,
@@ -561,25 +565,10 @@ class StateMachineImpl : public StateMachine {
   }
 
   absl::Status ExpireKeys(const Expire& expire, Version stamp) {
-    // Small values are read together, in growing chunks.
-    size_t count = 1;
-    for (absl::Span<const Expire::Key> rest = expire.keys; !rest.empty();) {
-      const auto chunk = rest.subspan(0, count);
-      rest.remove_prefix(chunk.size());
-      const size_t read_before = pending_.read_bytes();
-      if (chunk.size() > 1) {
-        for (const Expire::Key& due : chunk) pending_.Name(due.key)->Want();
-        pending_.ReadTogether(*engine_);
-      }
-      for (const Expire::Key& due : chunk) {
-        absl::Status status = keys_.Expire(
-            due, transactions_->intents().Blocks({due.key, true}), stamp);
-        if (!status.ok()) return status;
-      }
-      const size_t read = pending_.read_bytes() - read_before;
-      count = read > 0 && read < count * kLargeValueBytes
-                  ? std::min(2 * count, kChunk / 2)
-                  : 1;
+    for (const Expire::Key& due : expire.keys) {
+      absl::Status status = keys_.Expire(
+          due, transactions_->intents().Blocks({due.key, true}), stamp);
+      if (!status.ok()) return status;
     }
     return absl::OkStatus();
   }
@@ -670,7 +659,10 @@ class StateMachineImpl : public StateMachine {
       return absl::OkStatus();
     }
     const bool all_read = AllReplicasRead(command);
-    if (all_read || AsksForOldValue(command)) {
+    if (AsksForOldValue(command)) {  // DecodeChunk() reads these together
+      absl::Status status = pending_.Read(*engine_, &item);
+      if (!status.ok()) return status;
+    } else if (all_read || keys_.usage().Tracks(command.key)) {
       absl::Status status = keys_.Read(&item);
       if (!status.ok()) return status;
     }

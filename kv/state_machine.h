@@ -111,6 +111,10 @@ class StateMachine : public StateReader {
       size_t max_read_bytes, absl::Span<const raft::Entry> entries,
       std::vector<ApplyResult>* results) = 0;
 
+  // From now on, a batch fails instead of reading keys from the disk one by
+  // one. The caller takes these keys, fetches them, and tries again.
+  virtual void DeferColdKeys() = 0;
+  virtual ColdKeys TakeColdKeys() = 0;
   // Whether later batches wait until the disk has room for them.
   void set_needs_room(bool needs) { needs_room_ = needs; }
   uint64_t written_bytes() const { return written_bytes_; }  // of all batches

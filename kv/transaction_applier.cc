@@ -16,6 +16,11 @@ namespace kv739::kv {
 
 absl::Status JoinInBatch(KeyWriter* keys, absl::string_view key,
                          StoredValue* value, std::string* joined) {
+  if (keys->MayDefer() && MayJoinHash(value->type, value->bytes)) {
+    keys->Defer(key);
+    keys->cold().joins_hashes = true;
+    return absl::OkStatus();
+  }
   const auto read = [keys](const std::string& name) {
     KeyWriter::Item* const page = keys->pending().Name(name);
     const absl::Status status = keys->Read(page);
@@ -122,10 +127,12 @@ absl::Status TransactionApplier::Overwrite(Transaction transaction) {
   if (result_.code != ApplyCode::kOk) return absl::OkStatus();
   // Watchers hear that a key expired before it is written again.
   for (KeyWriter::Item* item : items) {
-    if (!keys_.EventNeedsOldValue(item->key(), /*deletes=*/false)) continue;
+    const bool watched =
+        keys_.EventNeedsOldValue(item->key(), /*deletes=*/false);
+    if (!watched && !keys_.usage().Tracks(item->key())) continue;
     absl::Status status = keys_.Read(item);
     if (!status.ok()) return status;
-    if (keys_.IsDue(*item)) keys_.RemoveExpired(item, stamp_);
+    if (watched && keys_.IsDue(*item)) keys_.RemoveExpired(item, stamp_);
     item->Unload();
   }
   const Version events_before = keys_.feed().size().last_event;

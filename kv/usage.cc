@@ -1,7 +1,5 @@
 #include "kv/usage.h"
 
-#include "kv/base/page_key.h"
-
 namespace kv739::kv {
 
 Usage UsageOf(absl::string_view key, std::optional<size_t> value_bytes) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "kv/base/page_key.h"
 #include "kv/cluster/namespaces.h"
 #include "kv/pending_writes.h"
 #include "kv/slots/slots.h"
@@ -37,6 +38,10 @@ class UsageTracker {
  public:
   // Replaces the prefixes, which are sorted and do not overlap.
   void Track(std::vector<PrefixUsage> prefixes);
+  // Whether AddBatch() needs the old size of this key.
+  bool Tracks(absl::string_view key) const {
+    return !prefixes_.empty() && FindByPrefix(prefixes_, OwnerOfKey(key));
+  }
   // Before the batch reaches the engine.
   void AddBatch(const Engine& engine, const PendingWrites& writes);
   void Commit();

@@ -143,6 +143,9 @@ absl::Status NodeReplication::StartHost() {
   readers_ =
       std::make_unique<BackgroundThread>(kReadersPerLoop * options.loops);
   parts.readers = readers_.get();
+  // They apply what they have fetched, so they keep the normal priority.
+  fetchers_ = std::make_unique<BackgroundThread>(4 * options.loops, /*nice=*/0);
+  parts.fetchers = fetchers_.get();
   options.planner.keep_spares = config_.membership.cluster.keep_spares;
   std::vector<HostedReplica> replicas = storage_->Equip(&parts);
   auto host = Host::Create(options, parts, std::move(replicas));

@@ -113,6 +113,7 @@ class NodeReplication {
   std::unique_ptr<BackgroundThread> disk_background_;
   std::unique_ptr<BackgroundThread> flush_background_;
   std::unique_ptr<BackgroundThread> readers_;
+  std::unique_ptr<BackgroundThread> fetchers_;
   std::unique_ptr<Host> host_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
   std::unique_ptr<MapSeeker> seeker_;

@@ -5,6 +5,7 @@
 #include "absl/status/status.h"
 #include "kv/base/coding.h"
 #include "kv/base/invariant.h"
+#include "kv/request/transaction.h"
 
 namespace kv739::kv {
 namespace {
@@ -178,6 +179,17 @@ bool DecodeCommandFields(Reader* in, Command* c) {
 
 }  // namespace
 
+bool Overwrites(const Request& request) {
+  if (request.restore != 0) return true;
+  const auto* const whole = request.As<Transaction>();
+  const auto is_blind = [](const Step& step) {
+    return step.options.mask() == MaskOf(Option::kBlind);
+  };
+  return request.extension && whole && whole->receipts.empty() &&
+         whole->size() == whole->branches[kThen].size() &&
+         std::ranges::all_of(whole->branches[kThen], is_blind);
+}
+
 Command CommandOf(const Request& request, Version stamp) {
   Command command;
   command.stamp = stamp;
@@ -189,8 +201,8 @@ Command CommandOf(const Request& request, Version stamp) {
   for (const ShortForm& form : kShortForms) {
     if (form.action != request.action) continue;
     if (form.options != request.options.mask()) continue;
-    const bool restores = form.op == Op::kTransaction && request.restore != 0;
-    command.op = restores ? Op::kRestoreKeys : form.op;
+    const bool blind = form.op == Op::kTransaction && Overwrites(request);
+    command.op = blind ? Op::kRestoreKeys : form.op;
     command.expected = request.options.Get(Option::kIfVersion);
     return command;
   }

@@ -42,8 +42,8 @@ enum class Op : uint8_t {
   kControl = 16,      // `value` is a Control
   // From feature level 6 on. `value` is a CountKeys; it changes no key.
   kCountKeys = 17,
-  // As kTransaction, of a restore. If it only puts, it reads no old values, and
-  // its results say that the keys did not exist.
+  // As kTransaction, for Overwrites(). If it only puts, it reads no old values,
+  // and its results say that the keys did not exist.
   kRestoreKeys = 18,
   // From feature level 12 on. Takes the sequence of a Redis batch for `key`,
   // unless a Receipt has. `value` is empty.
@@ -98,6 +98,8 @@ struct Command {
   bool joins_hashes = false;
 };
 
+// A restore's transaction, or an extended one that has only blind puts.
+bool Overwrites(const Request& request);
 // Of a request that is not a read; the views point into it. Uses the oldest
 // operation that can express the request.
 Command CommandOf(const Request& request, Version stamp);

@@ -38,9 +38,9 @@ class BackgroundThread : public Background {
   static constexpr int kNice = 5;
 
   // With several threads, jobs begin in order and run side by side.
-  explicit BackgroundThread(int threads = 1) {
+  explicit BackgroundThread(int threads = 1, int nice = kNice) {
     while (std::ssize(threads_) < threads) {
-      threads_.emplace_back([this] { Work(); });
+      threads_.emplace_back([this, nice] { Work(nice); });
     }
   }
   ~BackgroundThread() override { Stop(); }
@@ -66,10 +66,10 @@ class BackgroundThread : public Background {
   }
 
  private:
-  void Work() {
+  void Work(int nice) {
     // Of this thread alone, on Linux. Where it cannot be had, it is done
     // without.
-    (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kNice);
+    (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), nice);
     std::unique_lock lock(mutex_);
     while (true) {
       changed_.wait(lock, [this] { return stopping_ || !jobs_.empty(); });

@@ -58,6 +58,7 @@ struct HostParts {
   // Serves scans, and gets that wait for the disk or return huge values. Its
   // jobs may run side by side; see server/host/reader_jobs.h.
   Background* readers = nullptr;
+  Background* fetchers = nullptr;  // of cold keys; null: `readers`
   // Counts keys, which must not delay flushes. Null: sizes are not measured.
   // Its jobs use only the engine and the clock.
   Background* size_background = nullptr;

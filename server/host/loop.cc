@@ -67,6 +67,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
   context_.directory = directory;
   context_.recovery = recovery;
   context_.conditions = conditions;
+  context_.fetchers = parts.fetchers ? parts.fetchers : parts.readers;
   if (parts_.disk != nullptr) context_.space = parts_.disk;
   context_.send = std::move(send);
   snapshots_.options = &options_.snapshot;

@@ -20,6 +20,7 @@ struct LoopContext {
   DirectoryClient* directory = nullptr;
   const RecoveryGuard* recovery = nullptr;
   const NodeConditions* conditions = nullptr;
+  Background* fetchers = nullptr;
   kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
   BacklogPace backlog_pace;
   std::function<void(raft::NodeId, NodeMessage)> send;  // also to this server

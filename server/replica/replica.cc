@@ -31,6 +31,7 @@ Replica::Replica(const HostOptions& options, HostedReplica hosted,
       planner_(options.planner),
       lost_end_(hosted.lost_end) {
   TellDirectory();
+  if (!KV739_PLANTED(V4_entry_waits_for_the_disk)) machine_->DeferColdKeys();
 }
 
 absl::StatusOr<std::unique_ptr<Replica>> Replica::Create(
@@ -167,7 +168,7 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
   // The leader sends them again, and slows down if a majority is so far behind.
   if (append != nullptr &&
       (behind_ticks_ >= kBehindTicks ||
-       (apply_stalled_ &&
+       ((apply_stalled_ || apply_fetches_) &&
         unapplied_bytes_ > options_.raft.max_uncommitted_bytes) ||
        !HoldLogSpace(append->entries))) {
     return;
@@ -366,6 +367,7 @@ void Replica::Retire(Turn& turn) {
 void Replica::AbandonAll(Turn& turn) {
   writes_.ReleaseHeld(/*all=*/true);
   for (const auto& task : tasks_) task->Stop();
+  for (auto& [id, done] : std::exchange(fetches_, {})) done();
   writes_.RejectWaiting("the server is stopping", turn);
   reads_.RejectAll("the server is stopping", turn);
   writes_.FailUpTo(raft::Index(UINT64_MAX), turn);
@@ -408,7 +410,7 @@ absl::Status Replica::Finish(Turn& turn) {
     }
   } while (core_->HasReady() || context_.own->has_results());
   log_hold_.Set(0);
-  if (!apply_behind_) behind_ticks_ = 0;
+  if (!apply_behind_ && !apply_fetches_) behind_ticks_ = 0;
   reads_.Release(writes_.expiry().next(), turn);
   CheckTransfer();
   const uint64_t held_back_until = core_->HeldBackUntil();

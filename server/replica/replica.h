@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -216,10 +217,12 @@ class Replica {
   uint64_t dropped_bytes_ = 0;  // of the last append, if it did not fit
   bool apply_behind_ = false;   // the last turn has left entries
   uint32_t behind_ticks_ = 0;   // since it last caught up
+  bool apply_fetches_ = false;  // the next batch waits for cold keys
   // An entry needs what cannot be read. Cleared by a rebuilt state.
   bool apply_damaged_ = false;
 
-  std::vector<std::unique_ptr<ReplicaTask>> tasks_;  // as in TaskTypes()
+  std::vector<std::unique_ptr<ReplicaTask>> tasks_;         // as in TaskTypes()
+  std::map<uint64_t, absl::AnyInvocable<void()>> fetches_;  // their callbacks
   bool task_yielded_ = false;
   bool tick_requested_ = false;
   raft::Index tasks_saw_;  // applied at the last OnProgress()

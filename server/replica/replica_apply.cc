@@ -23,13 +23,17 @@ constexpr size_t kMaxOldValueBytes = 4 << 20;
 // A large entry of a task, such as a page of a slot move, counts as many
 // entries against the limit of a turn.
 constexpr size_t kPageBytesPerEntry = 512;
+constexpr uint64_t kTicksPerFetchTick = 25;
 
 }  // namespace
 
 // What was committed stays where it is and is applied later, or comes with a
 // snapshot.
 absl::Status Replica::OnApplyFailed(const absl::Status& status, Turn& turn) {
-  if (absl::IsResourceExhausted(status)) {
+  if (kv::ColdKeys cold = machine_->TakeColdKeys(); !cold.keys.empty()) {
+    apply_fetches_ = true;
+    TaskContext(this).Fetch(std::move(cold), [&] { apply_fetches_ = false; });
+  } else if (absl::IsResourceExhausted(status)) {
     apply_stalled_ = true;
     stalled_by_ = std::string(status.message());
     ++turn.stats->apply_stalls;
@@ -52,7 +56,7 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
   }
   size_t old_value_bytes = 0;
   size_t read_bytes = 0;
-  while (!unapplied_.empty()) {
+  while (!unapplied_.empty() && !apply_fetches_) {
     if (*allowed == 0) {
       turn.cut_short = apply_behind_ = true;
       break;
@@ -122,7 +126,9 @@ void Replica::TellDirectory() {
 }
 
 void Replica::TickStall() {
-  if (apply_behind_) ++behind_ticks_;
+  // The leader has waited about as long for its disk, so a fetch counts less.
+  const bool counts_fetch = context_.ticks % kTicksPerFetchTick == 0;
+  if (apply_behind_ || (apply_fetches_ && counts_fetch)) ++behind_ticks_;
   if (dropped_bytes_ > 0 && (core_->IsLeader() || FitsLog(dropped_bytes_))) {
     dropped_bytes_ = 0;
   }

@@ -35,6 +35,7 @@ class TaskPort {
   using Job = absl::AnyInvocable<void(const TaskPort&)>;
   enum class Priority : uint8_t {
     kUrgent,      // on this thread: clients wait, and there is little to read
+    kFetch,       // see TaskContext::Fetch()
     kBackground,  // the task bounds the number of these
     kOptional,    // in the background; dropped if too many are queued
   };
@@ -114,6 +115,9 @@ class TaskContext {
   // Both take effect when the turn has ended, in the order of the calls.
   void Run(TaskPort::Priority priority, TaskPort::Job job);
   void Send(raft::NodeId to, NodeMessage message);
+  // Reads keys into the caches. `done` is called once, later, with the loop
+  // owned, also after Stop(). The caller bounds the number of fetches.
+  void Fetch(kv::ColdKeys cold, absl::AnyInvocable<void()> done);
 
   // See ReplicaSnapshots.
   void OnDamage(absl::string_view what);

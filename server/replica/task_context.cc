@@ -1,13 +1,46 @@
 // TaskContext and TaskPort: the only code between a task and its replica.
+#include <functional>
 #include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/joined_hash.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 
 namespace kv739::server {
+namespace {
+
+struct SharedFetch {
+  const std::shared_ptr<const kv::StateReader> reader;
+  const kv::ColdKeys cold;
+  absl::AnyInvocable<void()> done;
+  std::atomic<size_t> jobs, next = 0, bytes = 0;
+};
+
+// Gives way to other fetches after a few keys. The loop meets any error again.
+void FetchSome(const std::shared_ptr<SharedFetch>& fetch,
+               const TaskPort& port) {
+  const absl::Span<const std::string> all = fetch->cold.keys;
+  size_t at = std::min(fetch->next.fetch_add(kv::kMaxReadTogether), all.size());
+  const auto some = all.subspan(at, kv::kMaxReadTogether);
+  const std::vector<absl::string_view> keys(some.begin(), some.end());
+  fetch->reader->GetTogether(keys, [&](absl::StatusOr<kv::Value> value) {
+    if (fetch->cold.joins_hashes && value.ok() &&
+        kv::MayJoinHash(value->type, value->value))
+      value = fetch->reader->GetJoined(all[at]);
+    if (value.ok()) fetch->bytes += value->value.size();
+    ++at;
+  });
+  if (fetch->next < all.size() && fetch->bytes < kv::kMaxTransactionDataBytes) {
+    port.Run(TaskPort::Priority::kFetch, std::bind_front(FetchSome, fetch));
+  } else if (--fetch->jobs == 0) {
+    port.Post(std::move(fetch->done));
+  }
+}
+
+}  // namespace
 
 void TaskPort::Run(Priority priority, Job job) const {
   constexpr int kMaxOptionalJobs = 8;  // of one loop
@@ -17,9 +50,10 @@ void TaskPort::Run(Priority priority, Job job) const {
     loop_->optional_jobs.fetch_sub(1);
     return;
   }
-  loop_->snapshots->background->Run([port = *this,
-                                     gate = loop_->snapshots->gate, optional,
-                                     job = std::move(job)]() mutable {
+  Background* threads = loop_->snapshots->background;
+  if (priority == Priority::kFetch) threads = loop_->fetchers;
+  threads->Run([port = *this, gate = loop_->snapshots->gate, optional,
+                job = std::move(job)]() mutable {
     if (!gate->Enter()) return;
     if (optional) port.loop_->optional_jobs.fetch_sub(1);
     job(port);
@@ -185,6 +219,20 @@ void TaskContext::Send(raft::NodeId to, NodeMessage message) {
       [to, message = std::move(message)](const TaskPort& port) mutable {
         port.Send(to, std::move(message));
       });
+}
+
+void TaskContext::Fetch(kv::ColdKeys cold, absl::AnyInvocable<void()> done) {
+  const uint64_t id = NewId();
+  replica_.fetches_[id] = std::move(done);
+  auto end = [all = &replica_.fetches_, id] {
+    if (auto waiting = all->extract(id)) waiting.mapped()();
+  };
+  size_t jobs =
+      std::min<size_t>(1 + cold.keys.size() / kv::kMaxReadTogether, 4);
+  const std::shared_ptr<SharedFetch> fetch(
+      new SharedFetch{replica_.reader(), std::move(cold), end, jobs});
+  while (jobs-- > 0)
+    Run(TaskPort::Priority::kFetch, std::bind_front(FetchSome, fetch));
 }
 
 void TaskContext::OnDamage(absl::string_view what) {

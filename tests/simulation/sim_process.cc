@@ -61,19 +61,19 @@ void SimServer::Transport::Probe(raft::NodeId peer, ProbeDone done) {
                  });
 }
 
-void SimServer::Jobs::RunNext() {
+void SimServer::Jobs::RunNext(uint64_t delay) {
   running_ = true;
   sim::SimRandom& random = server_->world_->random();
   const uint64_t slow = random.Chance(1, 10) ? 20 * usual_us_ : usual_us_;
-  server_->After(random.Between(100, slow) * kMicrosecond, [this] {
+  server_->After(delay + random.Between(100, slow) * kMicrosecond, [this] {
     Job job = std::move(jobs_.front());
     jobs_.pop_front();
-    job();
+    const uint64_t waited = server_->disk_->seen.RunJob(job);
     job = nullptr;
     if (jobs_.empty()) {
       running_ = false;
     } else {
-      RunNext();
+      RunNext(waited);
     }
   });
 }

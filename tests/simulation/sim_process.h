@@ -65,7 +65,7 @@ class SimServer::Jobs : public server::Background {
   }
 
  private:
-  void RunNext();
+  void RunNext(uint64_t delay = 0);
 
   SimServer* const server_;
   const uint64_t usual_us_;

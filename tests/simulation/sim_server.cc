@@ -135,8 +135,11 @@ void SimServer::FinishStep() {
     return;
   }
   if (!running()) return;
+  const uint64_t waited = disk_->seen.TakeLoopNanos();
   Look();
   Send();
+  disk_->seen.TakeLoopNanos();  // the checks take no time
+  if (waited > 0) Pause(waited);
 }
 
 void SimServer::Look() {

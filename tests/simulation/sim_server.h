@@ -23,7 +23,7 @@
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
 #include "tests/simulation/sim_checks.h"
-#include "tests/simulation/sim_damaged_store.h"
+#include "tests/simulation/sim_cold_store.h"
 #include "tests/simulation/sim_disk_copy.h"
 #include "tests/simulation/sim_disk_directory.h"
 #include "tests/simulation/sim_log.h"
@@ -165,6 +165,7 @@ class SimServer {
   bool PutCopyBack();  // false: there is none
   // No fault: a store may write out what it holds at any time.
   void FlushStore();
+  void DropCaches() { disk_->seen.DropCaches(); }
   void EndFaults();
 
   // ---- steps ----
@@ -187,7 +188,7 @@ class SimServer {
     wal::FakeFileSystem files;
     SimSpace space;
     SimStore store;
-    DamagedStore seen{&store};  // by the process
+    ColdStore seen{&store};  // by the process
     SimDirectory directory;
     ShadowLogs durable;
     std::deque<wal::GroupWrite> under_way;  // when the process died

@@ -13,6 +13,7 @@
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_backups.h"
+#include "tests/simulation/world_cold_keys.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_large_values.h"
@@ -136,6 +137,7 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
         std::pair(Fault::kLargeValues, &NewPressure),
         std::pair(Fault::kQueues, &NewQueueUsers),
+        std::pair(Fault::kColdKeys, &NewColdKeys),
         std::pair(Fault::kTightDisks, &NewTightDisks)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }

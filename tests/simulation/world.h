@@ -124,6 +124,7 @@ struct Result {
   uint64_t holds = 0;          // of locks and leases
   uint64_t range_deleted = 0;  // keys
   uint64_t write_outs = 0;
+  uint64_t cold_transactions = 0;
 };
 
 class World {

@@ -105,6 +105,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
     {"sick-server", 0, 0},  // in most worlds that would be calm
+    {"cold-keys", 0, 0},    // in half of the others
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -122,6 +123,7 @@ constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr uint64_t kHealthStream = 0x4ea174;
 constexpr uint64_t kSicknessStream = 0x51c4;
+constexpr uint64_t kColdStream = 0xc01d;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -235,12 +237,11 @@ void ReconcileTightDisks(const Options& options, sim::SimRandom* random,
 }
 
 // It is the only fault of its world, unless another kind was requested.
-void ReconcileSickServer(const Options& options, Profile* p) {
-  auto alone =
-      decltype(p->faults)().set(static_cast<size_t>(Fault::kSickServer));
+void KeepAlone(Fault fault, const Options& options, Profile* p) {
+  auto alone = decltype(p->faults)().set(static_cast<size_t>(fault));
   if (options.earlier != nullptr || (options.with & ~alone).any())
-    Drop({Fault::kSickServer}, p);
-  if (p->has(Fault::kSickServer)) p->faults = alone;
+    Drop({fault}, p);
+  if (p->has(fault)) p->faults = alone;
 }
 
 // A minority may have hardly more than its reserve.
@@ -461,18 +462,20 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
+  sim::SimRandom cold(sim::SimRandom(options.seed + kColdStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kSickServer) ? sickness
-        : i > static_cast<size_t>(Fault::kQueues)    ? health
-        : i > static_cast<size_t>(Fault::kRanges)    ? workloads
-        : i == static_cast<size_t>(Fault::kZones)    ? zones
-        : i == static_cast<size_t>(Fault::kRanges)   ? ranges
-        : i >= static_cast<size_t>(Fault::kBackups)  ? backups
-        : i >= kApplicationKinds                     ? applications
-        : i >= static_cast<size_t>(Fault::kGrowth)   ? growth
-        : i < kLateKinds                             ? random
-                                                     : late;
+        i == static_cast<size_t>(Fault::kColdKeys)     ? cold
+        : i == static_cast<size_t>(Fault::kSickServer) ? sickness
+        : i > static_cast<size_t>(Fault::kQueues)      ? health
+        : i > static_cast<size_t>(Fault::kRanges)      ? workloads
+        : i == static_cast<size_t>(Fault::kZones)      ? zones
+        : i == static_cast<size_t>(Fault::kRanges)     ? ranges
+        : i >= static_cast<size_t>(Fault::kBackups)    ? backups
+        : i >= kApplicationKinds                       ? applications
+        : i >= static_cast<size_t>(Fault::kGrowth)     ? growth
+        : i < kLateKinds                               ? random
+                                                       : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
     p.faults[i] = (drawn && !calm && !options.without[i]) || options.with[i];
     p.every_ms[i] =
@@ -481,7 +484,12 @@ Profile DrawProfile(const Options& options) {
   const auto sick = static_cast<size_t>(Fault::kSickServer);
   if (calm && !options.without[sick] && sickness.Chance(3, 4))
     p.faults.set(sick);
-  ReconcileSickServer(options, &p);
+  KeepAlone(Fault::kSickServer, options, &p);
+  const auto cold_keys = static_cast<size_t>(Fault::kColdKeys);
+  if (calm && !options.without[cold_keys] && !p.faults[sick] &&
+      cold.Chance(1, 2))
+    p.faults.set(cold_keys);
+  KeepAlone(Fault::kColdKeys, options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {

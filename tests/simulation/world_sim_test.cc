@@ -106,6 +106,14 @@ TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
   EXPECT_GT(checks, 0u);
 }
 
+TEST_F(WorldTest, ColdKeysStopNoOtherClient) {
+  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
+    Options options{.seed = seed, .seconds = 30};
+    options.with.set(static_cast<size_t>(Fault::kColdKeys));
+    EXPECT_GT(Run(options).cold_transactions, 0u);
+  }
+}
+
 // Its syncs outlast an election timeout, so it never leads for five seconds.
 TEST_F(WorldTest, BalancingLeavesOutAServerWhoseDiskStalled) {
   Options options{.seed = 10, .seconds = 40};

@@ -23,6 +23,10 @@ bool CanGoAlone(const kv::Transaction& transaction, bool needs_results) {
          (action == kv::Action::kPut && !needs_results);
 }
 
+bool IsPlainPut(const kv::Step& step) {
+  return step.action == kv::Action::kPut && step.options.mask() == 0;
+}
+
 TransactionOutcome OutcomeOfStep(kv::Result result) {
   if (!result.ok()) return {std::move(result)};
   TransactionOutcome outcome;
@@ -199,6 +203,8 @@ void RunTransaction(Backend* backend, const Identity& identity,
           done(OutcomeOfStep(std::move(result)));
         });
   }
+  if (!options.needs_results && std::ranges::all_of(steps, IsPlainPut))
+    for (kv::Step& put : steps) put.options.Set(kv::Option::kBlind);
   absl::StatusOr<kv::Request> request =
       extension || options.may_meet_roots || !transaction.Writes()
           ? kv::TransactionRequest(

@@ -180,8 +180,16 @@ class ExpiryTask final : public ReplicaTask {
                    round->watched.empty() ? round->Search(*view, group)
                                           : round->SearchWatched(*view, group);
                    round->Sample(*view, group, function);
-                   port.Post([this, round] { OnFound(round); });
+                   port.Post([this, round] { Fetch(round); });
                  });
+  }
+
+  // Once the entries are in the log, clients' writes would wait for the disk.
+  void Fetch(const Round& round) {
+    if (round->keys.empty()) return OnFound(round);
+    kv::ColdKeys cold;
+    for (const kv::Expire::Key& due : round->keys) cold.keys.push_back(due.key);
+    context_.Fetch(std::move(cold), [this, round] { OnFound(round); });
   }
 
   void OnFound(const Round& round) {

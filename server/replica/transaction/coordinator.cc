@@ -63,7 +63,9 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
     return End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
   if (run->request.IsWrite() && run->request.session != 0)
     writes_.try_emplace(WriteOf(run->request), run);
-  Attempt(run);
+  if (run->request.IsOfPieces()) return Attempt(run);  // participants fetch
+  context_.WhenCached(whole, run->joins_hashes(), kv::Overwrites(run->request),
+                      [this, run] { Attempt(run); });
 }
 
 // A client resends a write that takes long. If each copy queued for the keys,

@@ -65,6 +65,15 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
   }
   calls_[id] = call;
   call_bytes_ += call->bytes;
+  const auto kept = std::make_shared<PartRequest>(std::move(request));
+  context_.WhenCached(kept->prepare.part, call->joins_hashes, /*blind=*/false,
+                      [this, call, kept] { Begin(call, std::move(*kept)); });
+}
+
+void TransactionParticipant::Begin(const CallPointer& call,
+                                   PartRequest request) {
+  const kv::TransactionId id = request.prepare.id;
+  if (!context_.leads()) return Reply(call, {id, ReplyStatus::kNotLeader});
   constexpr uint64_t kLongestMs =
       TransactionContext::kLongestWaitNanos / kNanosPerMilli;
   const uint64_t now = context_.nanos();

@@ -50,6 +50,7 @@ class TransactionParticipant {
   };
   using CallPointer = std::shared_ptr<Call>;
 
+  void Begin(const CallPointer& call, PartRequest request);
   void Read(const CallPointer& call, PartRequest request, uint64_t since,
             uint64_t deadline);
   void OnClaimed(const CallPointer& call, LockQueue::Outcome outcome,

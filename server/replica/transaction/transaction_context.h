@@ -9,6 +9,8 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/joined_hash.h"
+#include "raft/planted.h"
 #include "server/replica/replica_task.h"
 #include "server/replica/transaction/fence_requests.h"
 #include "server/replica/transaction/group_mail.h"
@@ -48,6 +50,25 @@ class TransactionContext : public TaskContext {
                : NotLeader(request);
   }
 
+  // Calls `next` once this group has the keys in memory that `part` will read.
+  void WhenCached(const kv::Transaction& part, bool joins_hashes, bool blind,
+                  absl::AnyInvocable<void()> next) {
+    const auto slots = machine().slots();
+    if (slots == nullptr || !leads() || KV739_PLANTED(V4_leader_does_not_fetch))
+      return next();
+    std::vector<absl::string_view> keys;
+    kv::ForEachKeyOf(part, [&](absl::string_view key, Role, auto) {
+      const bool own = slots->served[kv::SlotOf(slots->function, key)];
+      if (own) keys.push_back(key);
+      blind = blind && own && !usage().Tracks(key);
+    });
+    if (blind && !machine().feed().subscribed()) return next();
+    const auto cold = absl::c_find_if(
+        keys, [&](auto key) { return !IsCached(key, joins_hashes); });
+    if (cold == keys.end()) return next();
+    Fetch({{cold, keys.end()}, joins_hashes}, std::move(next));
+  }
+
   // A key has a later version than a comparison expects. Versions only rise, so
   // this needs neither a read index nor an intent.
   bool IsOutdated(const kv::Transaction& part) const {
@@ -84,12 +105,28 @@ class TransactionContext : public TaskContext {
   }
 
  private:
+  // A lookup takes time too, so a turn leaves all beyond a limit to Fetch().
+  bool IsCached(absl::string_view key, bool joins_hashes) {
+    if (std::exchange(looked_at_, nanos()) != nanos()) lookups_ = 0;
+    if (++lookups_ > 8 * size_t{options().turn_keys}) return false;
+    bool cached = false;
+    machine().GetCached(
+        {&key, 1},
+        [&](absl::StatusOr<kv::Value> value) {
+          cached = !joins_hashes || !kv::MayJoinHash(value->type, value->value);
+        },
+        [](kv::Deferral) {});
+    return cached;
+  }
+
   ReplicaTask* const task_;
   WriteGate* const gate_;
   GroupMail mail_;
   LockQueue locks_;
   FenceRequests fences_;
   bool stopped_ = false;
+  size_t lookups_ = 0;  // of IsCached(), in the turn of `looked_at_`
+  uint64_t looked_at_ = 0;
 };
 
 }  // namespace kv739::server

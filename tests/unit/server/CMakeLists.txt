@@ -20,6 +20,7 @@ kv739_tests(server_host_tests
   TESTS host/host_test.cc host/scan_host_test.cc host/quiet_host_test.cc host/host_threads_test.cc
     host/host_fault_test.cc host/host_audit_test.cc host/turn_host_test.cc
     host/budget_host_test.cc host/space_host_test.cc host/lock_queue_host_test.cc
+    host/cold_keys_host_test.cc
     host/observed_host_test.cc host/large_and_cold_host_test.cc ${replica_tests}
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
     host/data_model_host_test.cc host/backup_host_test.cc host/namespace_host_test.cc
