@@ -77,6 +77,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
   context_.recovery = recovery;
   context_.conditions = conditions;
   context_.server_writes = writes;
+  context_.fetchers = parts.fetchers ? parts.fetchers : parts.readers;
   if (parts_.disk != nullptr) context_.space = parts_.disk;
   context_.send = std::move(send);
   snapshots_.options = &options_.snapshot;

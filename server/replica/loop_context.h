@@ -20,6 +20,7 @@ struct LoopContext {
   DirectoryClient* directory = nullptr;
   const RecoveryGuard* recovery = nullptr;
   const NodeConditions* conditions = nullptr;
+  Background* fetchers = nullptr;
   kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
   BacklogPace backlog_pace;
   ServerWrites* server_writes = nullptr;
