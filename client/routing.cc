@@ -83,7 +83,7 @@ bool Router::Replaces(const kv::ClusterMap& map) const {
       }));
   if (!successor) {
     if (ours > 0 || !AllWereAsked()) return false;
-    servers = std::max(servers, kv::kFew);  // a single server is no majority
+    servers = std::max(servers, kv::kMinClusterServers);  // one is no majority
   }
   int listed_for = 0;  // less those against, or not asked yet
   for (const kv::NodeInfo& listed : file_map_.nodes) {

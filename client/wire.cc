@@ -177,6 +177,7 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
   map->generation = message.generation();
   map->epoch = message.epoch();
   map->groups_per_five = std::max(1u, message.groups_per_five());
+  if (message.group_size() != 0) map->group_size = message.group_size();
   for (const v1::Node& node : message.nodes()) {
     auto address = kv::Address::Parse(node.address());
     if (!address.ok()) return nullptr;

@@ -20,7 +20,6 @@ using Stage = kv::RecoveryState::Stage;
 using Step = kv::ChangeRecovery::Step;
 
 constexpr raft::GroupId kMetadataGroup{0};
-constexpr size_t kFullStrength = 5;
 
 absl::Status ChangeMap(StepRunner* runner, kv::ChangeRecovery change) {
   return runner->Run({{std::move(change), {}, kMetadataGroup}}).status();
@@ -298,7 +297,7 @@ class Driver {
     report_.lost_slots = map().lost_slots;
     report_.short_groups.clear();
     for (const kv::SurveyedMap::Group& group : map().groups) {
-      if (group.target.size() < kFullStrength && !group.draining &&
+      if (group.target.size() < options_.group_size && !group.draining &&
           (order_.Find(group.id) != nullptr ||
            absl::c_linear_search(plan_.weakened, group.id))) {
         report_.short_groups.push_back(group.id);

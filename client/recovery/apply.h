@@ -10,6 +10,7 @@
 #include "client/recovery/environment.h"
 #include "client/recovery/plan.h"
 #include "kv/base/types.h"
+#include "kv/cluster/cluster_file.h"
 #include "raft/types.h"
 
 namespace kv739::recovery {
@@ -39,13 +40,14 @@ struct Report {
   // They belong to another group than the map said, because of a move. Sorted.
   std::vector<kv::Slot> reassigned_slots;
   std::vector<HalfDone> half_done;
-  // Recovered groups that will have fewer than five voters until servers join.
+  // Recovered groups that will be below the group size until servers join.
   std::vector<raft::GroupId> short_groups;
 };
 
 struct ApplyOptions {
   kv::Version version_floor = 0;  // raises the floor that is always applied
   uint64_t step_timeout_ms = 120'000;
+  uint32_t group_size = kv::kDefaultGroupSize;  // for Report::short_groups
 };
 
 // Returns when all groups serve again; further replicas follow automatically.

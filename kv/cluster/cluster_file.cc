@@ -108,6 +108,7 @@ absl::StatusOr<std::string> ParseHost(absl::string_view text) {
 constexpr absl::string_view kGroupsPerFive = "groups_per_five";
 constexpr absl::string_view kKeepSpares = "keep_spares";
 constexpr absl::string_view kHashTags = "hash_tags";
+constexpr absl::string_view kGroupSize = "group_size";
 constexpr absl::string_view kAttributes[] = {"http", "metrics", "zone"};
 
 absl::string_view NearestAttribute(absl::string_view key) {
@@ -216,7 +217,8 @@ class Parser {
   absl::Status ParseSetting(absl::string_view word) {
     const size_t equals = word.find('=');
     const absl::string_view key = word.substr(0, equals);
-    if (key != kKeepSpares && key != kHashTags && key != kGroupsPerFive) {
+    if (key != kKeepSpares && key != kHashTags && key != kGroupsPerFive &&
+        key != kGroupSize) {
       return Error(absl::StrCat("expected host:port or ", kGroupsPerFive,
                                 "=N, found ", Quote(word)));
     }
@@ -231,6 +233,11 @@ class Parser {
     if (key == kHashTags) return ParseSwitch(text, &file_.hash_tags);
     if (key == kKeepSpares) {
       return ParseCount(text, 0, kMaxKeptSpares, &file_.keep_spares);
+    }
+    if (key == kGroupSize) {
+      if (!absl::SimpleAtoi(text, &file_.group_size)) file_.group_size = 0;
+      if (IsGroupSize(file_.group_size)) return absl::OkStatus();
+      return Error(absl::StrCat(key, " ", Quote(text), " must be 3 or 5"));
     }
     groups_column_ = column_;
     return ParseCount(text, 1, kMaxGroupsPerFive, &file_.groups_per_five);
@@ -262,8 +269,9 @@ class Parser {
 
   // A group without a slot would never hold anything.
   absl::Status CheckGroups() const {
-    const size_t fives = std::max<size_t>(1, file_.servers.size() / kFive);
-    const size_t groups = fives * file_.groups_per_five;
+    const size_t sets =
+        std::max<size_t>(1, file_.servers.size() / file_.group_size);
+    const size_t groups = sets * file_.groups_per_five;
     if (file_.groups_per_five == 1 || groups <= kSlotCount) {
       return absl::OkStatus();
     }

@@ -1,10 +1,10 @@
 // The cluster file, the same for servers and clients: one server a line,
-// `host:port [key=value ...]`, groups are consecutive fives. A line of its own,
-// `groups_per_five=N`, gives every five N groups instead of one; another one,
-// `keep_spares=N`, keeps N spare servers out of new groups, and `hash_tags=on`
-// keeps keys with the same {tag} together. What people
-// also write is taken where it is plain what they mean: commas between servers,
-// quotes, `http://` in front.
+// `host:port [key=value ...]`. Every five servers in a row form a group, or
+// every three with the line `group_size=3`. The line `groups_per_five=N` gives
+// them N groups instead of one, `keep_spares=N` keeps N spares out of new
+// groups, and `hash_tags=on` keeps keys with the same {tag} together. What
+// people also write is taken where it is plain what they mean: commas between
+// servers, quotes, `http://` in front.
 #ifndef KV739_KV_CLUSTER_FILE_H_
 #define KV739_KV_CLUSTER_FILE_H_
 
@@ -26,9 +26,8 @@ inline constexpr size_t kMinClusterServers = 3;
 inline constexpr size_t kMinClientServers = 1;
 inline constexpr uint32_t kMaxGroupsPerFive = 1024;
 inline constexpr uint32_t kMaxKeptSpares = 1024;
-// Servers of a group at the start; kFew when there are fewer than kFive.
-inline constexpr size_t kFive = 5;
-inline constexpr size_t kFew = 3;
+inline constexpr uint32_t kDefaultGroupSize = 5;
+constexpr bool IsGroupSize(uint32_t size) { return size == 3 || size == 5; }
 
 // Parse brings a host into one spelling: names in lower case, IPv6 in its
 // shortest form. Names are not looked up, so "localhost" and "127.0.0.1" are
@@ -63,13 +62,14 @@ absl::Status CheckZone(absl::string_view zone);
 
 struct ClusterFile {
   std::vector<ServerLine> servers;  // in the file's order
-  // Groups on the same five servers.
+  // Groups on one set of servers.
   uint32_t groups_per_five = 1;
   // Spare servers that no new group is formed of. No part of what the cluster
   // is: it may be changed, and the leader of group 0 goes by its own file.
   uint32_t keep_spares = 0;
   // SlotFunction::kTag. Part of what the cluster is, as groups_per_five.
   bool hash_tags = false;
+  uint32_t group_size = kDefaultGroupSize;  // of a new cluster; part of its id
 };
 
 // `name` is what errors call the file. INVALID_ARGUMENT, as

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "kv/cluster/ring.h"
 #include "kv/cluster/zone_layout.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -135,9 +136,19 @@ ClusterMap InitialClusterMap(const ClusterFile& file) {
     // Servers that do not know it cannot read such a file.
     map.feature_level = 1;
   }
+  map.group_size = file.group_size;
+  if (map.group_size != kDefaultGroupSize) {
+    if (!KV739_PLANTED(M12_size_is_not_in_the_cluster_id)) {
+      absl::StrAppend(&all, "group_size=", map.group_size, "\n");
+    }
+    // A higher level would claim that all servers have run.
+    map.feature_level = KV739_PLANTED(M12_high_first_level) ? kFeatureLevel : 1;
+  }
   const size_t count = map.nodes.size();
   // A client's file may name fewer servers than a group has.
-  const size_t size = count < kFive ? std::min(count, kFew) : kFive;
+  const size_t size = count < map.group_size
+                          ? std::min(count, kMinClusterServers)
+                          : map.group_size;
   const std::vector<size_t> order = InitialOrder(file.servers, size);
   // Servers that would form different groups must not start together.
   if (!std::is_sorted(order.begin(), order.end())) {

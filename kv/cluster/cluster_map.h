@@ -138,8 +138,8 @@ struct ClusterMap {
   // differs from the earlier one. 0 below feature level 2.
   uint64_t generation = 0;
   uint64_t epoch = 0;
-  // Groups that every five of the cluster file got, 1..kMaxGroupsPerFive; for
-  // ever the number of groups that a node may have places in.
+  // The groups on one set of servers, 1..kMaxGroupsPerFive. No node may have
+  // places in more groups.
   uint32_t groups_per_five = 1;
   SlotFunction slot_function = SlotFunction::kHash;  // for ever, too
   // As in the cluster file, then as they came; one that leaves goes to the
@@ -164,6 +164,8 @@ struct ClusterMap {
   Namespaces namespaces;
   // Without zones, servers trade places so that no host has too many voters.
   bool spread_over_hosts = false;
+  // How many voters a group is filled up to. No group shrinks because of it.
+  uint32_t group_size = kDefaultGroupSize;
 
   bool operator==(const ClusterMap&) const = default;
 
@@ -182,7 +184,7 @@ struct ClusterMap {
   // Active nodes that no group has or is to have.
   std::vector<raft::NodeId> Spares() const;
   // Active nodes with fewer places than a node may have; in the order of
-  // `nodes`. With one group for every five these are the spares.
+  // `nodes`. With groups_per_five=1 these are the spares.
   std::vector<Candidate> Candidates() const;
   // Of every node that has any: groups that have it or are to have it.
   absl::flat_hash_map<raft::NodeId, size_t> Places() const;
@@ -193,10 +195,10 @@ inline bool GenerationsDiffer(uint64_t a, uint64_t b) {
   return a != 0 && b != 0 && a != b;
 }
 
-// The map that a cluster starts with, epoch 1: with N groups per five,
-// consecutive fives of the file form groups 0 to N-1, N to 2N-1, ...; three or
+// The map that a cluster starts with, epoch 1: with groups_per_five=N, each
+// `group_size` servers in a row form groups 0 to N-1, N to 2N-1, ...; three or
 // four servers in all form groups of three; what is left over is spare. Zones
-// can select other fives (zone_layout.h), but enter the map only later. Node
+// can select other sets (zone_layout.h), but enter the map only later. Node
 // ids are hashes of the addresses, the cluster id one of all addresses and of
 // what else the file has made of the cluster for ever, so that all servers and
 // clients of one file agree on them.

@@ -46,7 +46,7 @@ WorkPlan PlanWork(const ClusterMap& map, const std::vector<GroupWork>& works,
 
 // A group whose leader is the limit, and whose followers could take work over
 // if each had a group to lead. All of this holds:
-// - there is one group for five servers, and each server has a host of its own;
+// - groups_per_five is 1, and each server has a host of its own;
 // - the leader has used `processors` for long, and on requests;
 // - nine tenths of its work are reads: every server does every write anyway,
 //   and would do them in smaller batches;

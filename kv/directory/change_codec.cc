@@ -89,7 +89,8 @@ constexpr auto kChange = [](auto& change) {
     Case<ChangeNamespace>(30, kOneField),
     Case<RemoveNamespace>(31, kOneField),
     Case<MarkNamespace>(32, kOneField),
-    Case<SpreadOverHosts>(33, kNothing)));
+    Case<SpreadOverHosts>(33, kNothing),
+    Case<SetGroupSize>(34, [](auto& c) { return Seq(c.size); })));
   // clang-format on
 };
 

@@ -245,9 +245,11 @@ size_t Applier::TakePlaces(raft::NodeId lost, raft::NodeId fresh) {
 }
 
 void Applier::TakeFreePlaces(raft::NodeId fresh, size_t has) {
+  const size_t size =
+      KV739_PLANTED(M12_joiner_fills_up_to_five) ? 5 : map_.group_size;
   std::vector<GroupInfo*> free;
   for (GroupInfo& group : map_.groups) {
-    if (group.target.size() < kFullGroup && !group.Concerns(fresh) &&
+    if (group.target.size() < size && !group.Concerns(fresh) &&
         group.state != GroupState::kDraining) {
       free.push_back(&group);
     }
@@ -453,7 +455,7 @@ void Applier::AdjustPlan(GroupInfo* group, const NodeIds& before) {
   const size_t leaving = std::erase_if(planned, [&](raft::NodeId id) {
     return Node(id)->state != NodeState::kActive;
   });
-  const size_t size = std::max(group->planned.size(), kFullGroup);
+  const size_t size = std::max<size_t>(group->planned.size(), map_.group_size);
   for (raft::NodeId id : group->planned) {
     if (planned.size() < size && !Has(before, id) && !Has(planned, id)) {
       Insert(&planned, id);
@@ -769,7 +771,7 @@ absl::Status Applier::operator()(const FormGroup& change) {
 absl::Status Applier::operator()(const AddSiblings& /*change*/) {
   absl::Status status = CheckLevel("adding groups");
   if (!status.ok() || map_.groups_per_five != 1) return status;
-  map_.groups_per_five = kFullGroup;
+  map_.groups_per_five = map_.group_size;
   const std::vector<GroupInfo> groups = map_.groups;
   for (const GroupInfo& group : groups) {
     if (group.state != GroupState::kServing || group.changing()) {
@@ -779,7 +781,7 @@ absl::Status Applier::operator()(const AddSiblings& /*change*/) {
                        "until the change is complete"));
     }
     status = Form({map_.NextGroup(), group.target.front(), group.target},
-                  kFullGroup - 1);
+                  map_.group_size - 1);
     if (!status.ok()) return status;
   }
   return absl::OkStatus();

@@ -44,7 +44,7 @@
 namespace kv739::kv {
 
 inline constexpr raft::GroupId kDirectoryGroup{0};
-inline constexpr size_t kFullGroup = 5;      // voters a group is filled up to
+inline constexpr uint32_t kGroupSizeLevel = 14;
 inline constexpr size_t kSmallestGroup = 3;  // no change leaves fewer
 inline constexpr size_t kLargestGroup = 9;   // nor makes more
 inline constexpr size_t kMaxNodes = 1024;    // those that left included
@@ -60,7 +60,7 @@ struct Bootstrap {
   ClusterMap map;
 };
 // A node with a new id. It gets a place in the smallest group (by target, then
-// by id) that has fewer than kFullGroup, and further ones while it may have
+// by id) that has fewer than `group_size`, and further ones while it may have
 // them: first in groups that have the same target as that one had, then again
 // in the smallest. With none it is a spare. When another node has its address,
 // that one is lost (its disk is): it leaves at once, and the new one takes its
@@ -184,7 +184,7 @@ struct FormGroup {
   std::optional<raft::GroupId> instead = {};
 };
 // Every group gets siblings, formed as by FormGroup, and
-// `groups_per_five` is kFullGroup from then on: one for each server to lead.
+// `groups_per_five` is `group_size` from then on: one for each server to lead.
 // Nothing when that is not 1 any more.
 // Refused: a feature level below 1; a group that is not serving, or changes its
 // members; what FormGroup refuses.
@@ -250,6 +250,11 @@ struct SetAddress {
 
 // Sets ClusterMap::spread_over_hosts. Rejected below kHostLevel.
 struct SpreadOverHosts {};
+// Changes no group. Rejected: a size other than 3 or 5; a new size below
+// kGroupSizeLevel.
+struct SetGroupSize {
+  uint32_t size = 0;
+};
 
 // The next four are rejected below kNamespaceLevel.
 //
@@ -294,7 +299,7 @@ using DirectoryChange =
                  AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery,
                  SetZone, SetLeaderZone, ExchangeNodes, SetAddress,
                  AddNamespace, ChangeNamespace, RemoveNamespace, MarkNamespace,
-                 SpreadOverHosts>;
+                 SpreadOverHosts, SetGroupSize>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

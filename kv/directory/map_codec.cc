@@ -23,7 +23,8 @@ namespace {
 // needs. 5 has the generation after the id of the cluster. 6 has the planned
 // voters of every group. 7 has restores and recoveries, before the tokens. 8
 // has zones after them, and 9 namespaces after those. 10 marks unused groups.
-// 11 has the flag for hosts after the namespaces. A map is of the first of them
+// 11 has the flag for hosts after the namespaces. 12 has the group size and the
+// feature level after that; see LevelToRead(). A map is of the first of them
 // that can say all of it, so that older servers read what they can.
 constexpr uint8_t kMapFormat = 1;
 constexpr uint8_t kSiblingsMapFormat = 2;
@@ -36,6 +37,7 @@ constexpr uint8_t kZoneMapFormat = 8;
 constexpr uint8_t kNamespaceMapFormat = 9;
 constexpr uint8_t kUnusedMapFormat = 10;
 constexpr uint8_t kHostMapFormat = 11;
+constexpr uint8_t kGroupSizeMapFormat = 12;
 constexpr size_t kChecksumBytes = 8;
 
 // As runs of slots with one owner.
@@ -119,17 +121,19 @@ auto MapBody(uint8_t format, auto& map) {
            (io(List(map.tokens, kTokenLayout, kMaxTokens)) &&
             !map.tokens.empty());
   };
-  return Seq(List(map.nodes, kNodeLayout, kMaxNodes),
-             List(map.groups, group, kSlotCount),
-             Custom(map.slots, AppendSlots, ReadSlots),
-             If(format >= kMovesMapFormat, map.moves_started,
-                List(map.moves, move, kMaxMoves), map.next_group,
-                AtMost(map.balancing, Balancing::kHeld), SetFree(map.nodes)),
-             If(format >= kRestoreMapFormat, map.restore, map.recovery),
-             If(format >= kZoneMapFormat, std::move(zones), map.leader_zone),
-             If(format >= kNamespaceMapFormat, map.namespaces),
-             If(format >= kHostMapFormat, map.spread_over_hosts),
-             If(format >= kMovesMapFormat, std::move(tokens)));
+  return Seq(
+      List(map.nodes, kNodeLayout, kMaxNodes),
+      List(map.groups, group, kSlotCount),
+      Custom(map.slots, AppendSlots, ReadSlots),
+      If(format >= kMovesMapFormat, map.moves_started,
+         List(map.moves, move, kMaxMoves), map.next_group,
+         AtMost(map.balancing, Balancing::kHeld), SetFree(map.nodes)),
+      If(format >= kRestoreMapFormat, map.restore, map.recovery),
+      If(format >= kZoneMapFormat, std::move(zones), map.leader_zone),
+      If(format >= kNamespaceMapFormat, map.namespaces),
+      If(format >= kHostMapFormat, map.spread_over_hosts),
+      If(format >= kGroupSizeMapFormat, map.group_size, map.feature_level),
+      If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
 bool AnyZone(const ClusterMap& map) {
@@ -148,7 +152,15 @@ bool AnyPlanned(const ClusterMap& map) {
                      [](const GroupInfo& g) { return !g.planned.empty(); });
 }
 
+// The level in the header. A first map with a group size has level 1, but older
+// servers cannot read it, and they stop only for a level that they lack.
+uint32_t LevelToRead(const ClusterMap& map) {
+  if (map.group_size == kDefaultGroupSize) return map.feature_level;
+  return std::max(map.feature_level, kGroupSizeLevel);
+}
+
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.group_size != kDefaultGroupSize) return kGroupSizeMapFormat;
   if (map.spread_over_hosts) return kHostMapFormat;
   if (std::ranges::any_of(map.groups, &GroupInfo::unused))
     return kUnusedMapFormat;
@@ -293,7 +305,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kHostMapFormat) {
+  if (*format > kGroupSizeMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!Read(&in, MapIdentity(*format, *map))) return Malformed("map");
@@ -371,6 +383,7 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (status.ok()) status = CheckRecoveryState(map);
   if (!status.ok()) return status;
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
+  if (!IsGroupSize(map.group_size)) return Malformed("map: invalid group size");
   if (map.groups_per_five < 1 || map.groups_per_five > kMaxGroupsPerFive) {
     return Malformed("map: invalid groups_per_five");
   }
@@ -409,7 +422,8 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
 std::string EncodeClusterMap(const ClusterMap& map) {
   std::string out;
   const uint8_t format = FormatOf(map);
-  Append(&out, Byte(format), If(format >= kMovesMapFormat, map.feature_level),
+  const uint32_t level = LevelToRead(map);
+  Append(&out, Byte(format), If(format >= kMovesMapFormat, level),
          MapIdentity(format, map), MapBody(format, map));
   AppendFixed64(&out, XXH3_64bits(out.data(), out.size()));
   return out;
@@ -428,8 +442,9 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes) {
   ClusterMap map;
   absl::StatusOr<Reader> in = ReadMapHeader(bytes, &format, &map);
   if (!in.ok()) return in.status();
+  const uint32_t level = map.feature_level;
   if (!Read(&*in, MapBody(format, map)) || !in->done() ||
-      FormatOf(map) != format) {
+      FormatOf(map) != format || LevelToRead(map) != level) {
     return Malformed("map");
   }
   absl::Status status = CheckClusterMap(map);

@@ -109,4 +109,13 @@ absl::Status ApplyPlacementChange(const SpreadOverHosts& /*change*/,
   return status;
 }
 
+absl::Status ApplyPlacementChange(const SetGroupSize& change, ClusterMap* map) {
+  if (!IsGroupSize(change.size)) {
+    return absl::InvalidArgumentError("the group size must be 3 or 5");
+  }
+  if (change.size == map->group_size) return absl::OkStatus();
+  map->group_size = change.size;
+  return RequireLevel(*map, "changing the group size", kGroupSizeLevel);
+}
+
 }  // namespace kv739::kv

@@ -16,6 +16,7 @@ absl::Status ApplyPlacementChange(const ExchangeNodes& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SpreadOverHosts& change,
                                   ClusterMap* map);
+absl::Status ApplyPlacementChange(const SetGroupSize& change, ClusterMap* map);
 
 }  // namespace kv739::kv
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -46,7 +47,9 @@ class RecoveryStart {
     std::vector<size_t> sizes;
     sizes.reserve(map_.groups.size());
     for (GroupInfo& group : map_.groups) {
-      sizes.push_back(std::max(group.target.size(), kSmallestGroup));
+      sizes.push_back(KV739_PLANTED(M12_recovery_refills_to_five)
+                          ? 5
+                          : std::max(group.target.size(), kSmallestGroup));
       const BrokenGroup* const broken = order_.Find(group.id);
       broken != nullptr ? Reseed(broken->seed, &group) : DropLost(&group);
     }
@@ -120,7 +123,7 @@ class RecoveryStart {
 
   void Reseed(raft::NodeId seed, GroupInfo* group) const {
     std::vector<raft::NodeId> target = {seed};
-    const size_t size = std::max(group->target.size(), kFullGroup);
+    const size_t size = std::max<size_t>(group->target.size(), map_.group_size);
     for (const auto* list : {&group->target, &group->members}) {
       for (const raft::NodeId id : *list) {
         if (IsActive(id) && target.size() < size) AddOnce(&target, id);

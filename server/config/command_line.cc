@@ -57,9 +57,13 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
   app->add_option(
          "--replication-factor", flags->line.replication_factor,
          "Check that a new cluster would keep at least N replicas of each key, "
-         "and fail otherwise. The number of replicas depends only on "
-         "the number of servers.")
+         "and fail otherwise. To choose the number, use --group-size.")
       ->option_text("N");
+  app->add_option("--group-size", flags->line.group_size,
+                  "With --peers or --discover, keep this many copies of each "
+                  "key in a new cluster. Default: 5.")
+      ->check(CLI::IsMember({3, 5}))
+      ->option_text("3|5");
   app->add_option(
          "--virtual-nodes", flags->line.virtual_nodes,
          "Accepted for compatibility. Keys are always spread over 4096 slots.")

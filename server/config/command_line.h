@@ -35,6 +35,7 @@ struct CommandLine {
   bool await_restore = false;
   std::string discover;  // a DNS name
   uint32_t expect = 0;
+  uint32_t group_size = 0;  // 0: not given
   // Of a server that joins and is not in the file; 0: as for a further server
   // of its host.
   uint16_t metrics_port = 0;

@@ -353,6 +353,7 @@ class Loader {
   absl::Status SetFromFlags() {
     absl::Status status = SetHeartbeat();
     if (status.ok()) status = SetSyncInterval();
+    if (status.ok()) status = SetGroupSize();
     if (status.ok()) status = CheckReplicationFactor();
     if (!line_.virtual_nodes.empty()) {
       found_.notices.push_back(absl::StrCat(
@@ -433,13 +434,25 @@ class Loader {
         kFlag);
   }
 
+  // Clients and the supervisor derive the cluster id from a file alone.
+  absl::Status SetGroupSize() {
+    if (line_.group_size == 0 || !found_.cluster) return absl::OkStatus();
+    uint32_t& size = found_.cluster->group_size;
+    if (line_.cluster.empty() && !found_.single) size = line_.group_size;
+    if (size == line_.group_size) return absl::OkStatus();
+    return InvalidAt("--group-size",
+                     "needs --peers or --discover; set group_size in the "
+                     "cluster file instead, or run 'kv739 group size' later");
+  }
+
   absl::Status CheckReplicationFactor() {
     if (line_.replication_factor.empty()) return absl::OkStatus();
     constexpr const char* kFlag = "--replication-factor";
     if (!found_.cluster)
       return InvalidAt(kFlag, "requires --peers or --cluster");
     const size_t servers = found_.cluster->servers.size();
-    const size_t copies = servers < kv::kFive ? kv::kFew : kv::kFive;
+    const size_t size = found_.cluster->group_size;
+    const size_t copies = servers < size ? kv::kMinClusterServers : size;
     size_t wanted = 0;
     const bool number = absl::SimpleAtoi(line_.replication_factor, &wanted);
     if (found_.single) {
@@ -451,12 +464,11 @@ class Loader {
                        "; list more servers with --peers"));
     }
     if (number && wanted == copies) return absl::OkStatus();
-    if (number && wanted == kv::kFew) {
+    if (number && wanted == kv::kMinClusterServers) {
       found_.notices.push_back(absl::StrCat(
           kFlag, " ", wanted, " is treated as a minimum: a new cluster of ",
           servers, " servers keeps ", copies,
-          " replicas of each key; use 'kv739 member set' to change the "
-          "number"));
+          " replicas of each key; to keep 3, use --group-size 3"));
       return absl::OkStatus();
     }
     return InvalidAt(
@@ -464,7 +476,7 @@ class Loader {
         absl::StrCat("a new cluster of ", kv::Counted(servers, "server"),
                      " keeps ", kv::Counted(copies, "replica"),
                      " of each key, not ", ShownText(line_.replication_factor),
-                     "; use 'kv739 member set' to change the number later"));
+                     "; --group-size chooses the number"));
   }
 
   const CommandLine& line_;

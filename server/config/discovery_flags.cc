@@ -24,16 +24,18 @@ uint16_t PortOrDefault(uint32_t setting, uint16_t standard) {
 
 // A cluster file beside --discover has only lines such as hash_tags=on.
 absl::StatusOr<kv::ClusterFile> ReadClusterOptions(const CommandLine& line) {
-  if (line.cluster.empty()) return kv::ClusterFile();
-  auto file = kv::ReadClusterFile(line.cluster, /*least=*/0);
+  auto file = line.cluster.empty()
+                  ? kv::ClusterFile()
+                  : kv::ReadClusterFile(line.cluster, /*least=*/0);
   if (!file.ok()) return file;
+  if (line.group_size != 0) file->group_size = line.group_size;
   if (!file->servers.empty()) {
     return InvalidAt(
         absl::StrCat(line.cluster, ":", file->servers.front().line),
         "with --discover, the cluster file must not list servers; it may set "
-        "hash_tags, groups_per_five and keep_spares");
+        "group_size, hash_tags, groups_per_five and keep_spares");
   }
-  if (std::max<size_t>(1, line.expect / kv::kFive) * file->groups_per_five >
+  if (std::max(1u, line.expect / file->group_size) * file->groups_per_five >
       kv::kSlotCount) {
     return InvalidAt(
         "--expect", absl::StrCat("with groups_per_five=", file->groups_per_five,

@@ -101,9 +101,9 @@ std::vector<Setting> MakeTable() {
      "which spares form new groups and slots move until all groups have equal\n"
      "shares."},
     {"membership", "more_leaders_at_percent", Number(&S::more_leaders_at_percent, Unit::kNone, 0, 1000),
-     "Raise groups_per_five from 1 to 5 when a leader uses this percentage of one\n"
-     "CPU core for two minutes, mostly on reads, and every server has its own\n"
-     "host. 0: never."},
+     "Raise groups_per_five from 1 to the group size when a leader uses this\n"
+     "percentage of one CPU core for two minutes, mostly on reads, and every server\n"
+     "has its own host. 0: never."},
     {"membership", "retire_after_s", Number(&S::retire_after_s, Unit::kSeconds, 0, 2'592'000),
      "How long a removed group keeps running after its last slot has moved, so\n"
      "that clients can still learn the outcome of their last writes. While\n"

@@ -495,6 +495,7 @@ void Host::Impl::CollectStats(absl::AnyInvocable<void(HostStats)> done) {
   HostStats stats;
   const MapHolder::Map map = parts_.maps->Get();
   stats.map_epoch = map->epoch;
+  stats.group_size = map->group_size;
   stats.store_flushes = flusher_.flushes();
   stats.self = options_.self;
   stats.health = health_->Stats();

@@ -210,9 +210,10 @@ std::string WhyFounderWaits(const kv::ClusterMap& own,
       names.push_back(other.server.ToString());
     }
   }
-  return absl::StrCat("waiting for ", ListServers(std::move(names)),
-                      " to confirm the list of founding servers; each needs a "
-                      "name that resolves, and the same --expect");
+  return absl::StrCat(
+      "waiting for ", ListServers(std::move(names)),
+      " to confirm the list of founding servers; each needs a "
+      "name that resolves, and the same --expect and group_size");
 }
 
 }  // namespace kv739::server

@@ -210,9 +210,12 @@ std::string DescribeDifference(const kv::ClusterMap& own,
         "; only here: ", only(here, there),
         ". Use the same server names and the same cluster file on all servers");
   }
-  if (own.groups_per_five != theirs.groups_per_five) {
-    return absl::StrCat(begin, "groups_per_five is ", theirs.groups_per_five,
-                        " there and ", own.groups_per_five, " here");
+  for (const auto& [line, field] :
+       {std::pair("group_size", &kv::ClusterMap::group_size),
+        {"groups_per_five", &kv::ClusterMap::groups_per_five}}) {
+    if (own.*field == theirs.*field) continue;
+    return absl::StrCat(begin, line, " is ", theirs.*field, " there and ",
+                        own.*field, " here");
   }
   if (own.slot_function != theirs.slot_function) {
     return absl::StrCat(begin, "hash_tags is ",

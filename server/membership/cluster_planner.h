@@ -17,7 +17,7 @@
 //                                             | another server
 //   balancing is paused                       | nothing, until somebody resumes
 //   a move was cancelled                      | nothing for hold_ticks, then on
-//   five spares more than are to be kept or   | after calm_ticks they form a
+//   group_size more spares than are kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
 //   a zone has too many voters of a group     | two servers trade places, or
 //   (zone_spread.h), or a host without zones  | four voters become five or

@@ -14,7 +14,7 @@
 
 namespace kv739::server {
 
-// A new group of these servers; `servers` empty: of five spares that are there,
+// A new group of these servers; `servers` empty: of spares that are there,
 // those that were set free too. FAILED_PRECONDITION, with their number, when
 // there are fewer, and when one of `servers` is not there; what the directory
 // would say.
@@ -27,6 +27,17 @@ absl::StatusOr<kv::FormGroup> PlanGroup(const kv::ClusterMap& map,
 absl::StatusOr<kv::DrainGroup> PlanDrain(const kv::ClusterMap& map,
                                          raft::GroupId group, bool undo,
                                          const IsThere& is_there);
+
+struct ResizePlan {
+  std::vector<kv::GroupTarget> changes;  // those of siblings are adjacent
+  // They are changing, or have too few reachable voters.
+  std::vector<raft::GroupId> skipped;
+  uint32_t missing_servers = 0;  // to fill the other groups
+};
+// Gives the map's group size to every group that stays. Groups with the same
+// voters get the same new ones, which are reachable and spread over zones.
+ResizePlan PlanResize(const kv::ClusterMap& map, const IsThere& is_there,
+                      const RemovalOptions& options = {});
 
 }  // namespace kv739::server
 

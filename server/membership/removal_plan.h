@@ -8,7 +8,7 @@
 //      ones, and every group gets its third voter before any gets a fourth.
 //   2. Without spares a group shrinks, down to three voters.
 //   3. A group that would have fewer is drained and closed. Its remaining
-//      servers then fill the other groups that lose voters, up to five.
+//      servers then fill the other groups that lose voters, up to the size.
 //   4. Group 0 cannot be closed, so other groups are closed to free servers for
 //      it: first those that are too small anyway, then those that lose voters,
 //      and only then one without leaving servers; the fewest slots first.

@@ -302,7 +302,7 @@ void EndStateSearch::Fill() {
       const bool waits = options_.may_wait && (closes_any_ || group.waits);
       if (size < kv::FinalVoters(*group.info).size()) {
         Take(&group, waits ? Pool::kAny : Pool::kSpares, /*needed=*/false);
-      } else if (waits && size < kv::kFullGroup) {
+      } else if (waits && size < map_.group_size) {
         Take(&group, Pool::kFreed, /*needed=*/false);
       }
     }

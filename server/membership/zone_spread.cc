@@ -188,24 +188,32 @@ std::optional<kv::ExchangeNodes> ExchangeSearch::Run() {
 
 }  // namespace
 
-std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
-                                         std::vector<raft::NodeId> spares) {
+std::vector<raft::NodeId> ChooseNewGroup(
+    const kv::ClusterMap& map, std::vector<raft::NodeId> spares,
+    std::vector<raft::NodeId> chosen,
+    const std::function<bool(raft::NodeId)>& fits) {
   absl::flat_hash_map<absl::string_view, size_t> in_zone;
   absl::flat_hash_map<absl::string_view, size_t> on_host;
   const auto rank = [&](raft::NodeId id) {
     const kv::NodeInfo& node = *map.FindNode(id);
     return std::make_pair(in_zone[node.zone], on_host[node.address.host]);
   };
-  std::vector<raft::NodeId> chosen;
-  while (chosen.size() < kv::kFullGroup) {
+  const auto count = [&](raft::NodeId id) {
+    const kv::NodeInfo& node = *map.FindNode(id);
+    ++in_zone[node.zone];
+    ++on_host[node.address.host];
+    std::erase(spares, id);
+  };
+  absl::c_for_each(chosen, count);
+  while (chosen.size() < map.group_size && !spares.empty()) {
     const auto best = absl::c_min_element(
         spares,
         [&](raft::NodeId a, raft::NodeId b) { return rank(a) < rank(b); });
-    const kv::NodeInfo& node = *map.FindNode(*best);
-    ++in_zone[node.zone];
-    ++on_host[node.address.host];
-    chosen.push_back(*best);
-    spares.erase(best);
+    if (fits && !fits(*best)) {
+      spares.erase(best);
+    } else {
+      count(chosen.emplace_back(*best));
+    }
   }
   absl::c_sort(chosen);
   return chosen;
@@ -236,12 +244,13 @@ std::optional<kv::ExchangeNodes> PlanExchange(
 std::optional<kv::SetTarget> PlanOddSize(
     const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there) {
   for (const kv::GroupInfo& group : map.groups) {
-    if (group.target.size() != kv::kFullGroup - 1 ||
-        !IsAtRest(group, is_there) || SurvivesAnyZone(map, group.target)) {
+    if (group.target.size() != 4 || !IsAtRest(group, is_there) ||
+        SurvivesAnyZone(map, group.target)) {
       continue;
     }
     if (!AllVotersHaveZones(map)) break;
     for (const kv::Candidate& spare : map.Candidates()) {
+      if (map.group_size <= group.target.size()) break;
       if (group.Concerns(spare.id) || !is_there(spare.id)) continue;
       std::vector<raft::NodeId> five = group.target;
       five.insert(absl::c_lower_bound(five, spare.id), spare.id);

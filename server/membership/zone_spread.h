@@ -3,6 +3,7 @@
 #ifndef KV739_SERVER_MEMBERSHIP_ZONE_SPREAD_H_
 #define KV739_SERVER_MEMBERSHIP_ZONE_SPREAD_H_
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -14,10 +15,13 @@
 
 namespace kv739::server {
 
-// Five of at least five `spares`, sorted, so that the failure of a zone, and
-// then of a host, takes as few as possible. Earlier ones are preferred.
-std::vector<raft::NodeId> ChooseNewGroup(const kv::ClusterMap& map,
-                                         std::vector<raft::NodeId> spares);
+// Fills `chosen` up to the group size with those of `spares` that `fits`
+// accepts, so that the failure of a zone, and then of a host, takes as few as
+// possible. Earlier ones are preferred. The result is sorted.
+std::vector<raft::NodeId> ChooseNewGroup(
+    const kv::ClusterMap& map, std::vector<raft::NodeId> spares,
+    std::vector<raft::NodeId> chosen = {},
+    const std::function<bool(raft::NodeId)>& fits = {});
 
 // Whether hosts take the place of zones in PlanExchange(). With two hosts, no
 // layout survives the loss of either.
@@ -38,8 +42,8 @@ std::optional<kv::ExchangeNodes> PlanExchange(
     absl::FunctionRef<bool(const kv::ExchangeNodes&)> fits);
 
 // Four voters need four zones, but three or five need only three. Returns a
-// fifth voter for a group of four, or else the removal of one, if the group
-// then survives the loss of any zone and does not now.
+// fifth voter for a group of four if the group size is 5, or else the removal
+// of one, if the group then survives the loss of any zone and does not now.
 std::optional<kv::SetTarget> PlanOddSize(
     const kv::ClusterMap& map, absl::FunctionRef<bool(raft::NodeId)> is_there);
 

@@ -744,6 +744,8 @@ void Builder::Host(const HostStats& host) {
           "Store flushes started so that Raft logs can be truncated.",
           host.store_flushes);
   Gauge("kv739_map_epoch", "Epoch of the cluster map in use.", host.map_epoch);
+  Gauge("kv739_cluster_group_size", "Voters that a group is filled up to.",
+        host.group_size);
   Gauge("kv739_stopping", "1 while the server is shutting down gracefully.",
         host.stopping ? 1 : 0);
   Gauge("kv739_groups", "Groups with a replica on this server.",

@@ -192,6 +192,7 @@ struct HostStats : LoopStats {
   uint64_t inbox_refused = 0;  // refused because the inbox was full
   uint64_t store_flushes = 0;  // to shorten logs
   uint64_t map_epoch = 0;
+  uint32_t group_size = 0;
   bool stopping = false;
   raft::NodeId self;
   HealthStats health;

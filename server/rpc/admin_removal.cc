@@ -1,4 +1,4 @@
-// Admin.RemoveServer and Admin.RemoveServers.
+// Admin.RemoveServer, Admin.RemoveServers and Admin.SetGroupSize.
 #include <memory>
 #include <vector>
 
@@ -6,6 +6,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
+#include "server/membership/group_changes.h"
 #include "server/membership/removal_plan.h"
 #include "server/rpc/admin_answer.h"
 #include "server/rpc/admin_service.h"
@@ -128,6 +129,35 @@ absl::StatusOr<RemovalSteps> PlanRequestedRemoval(
   return steps;
 }
 
+absl::StatusOr<RemovalSteps> PlanRequestedSize(
+    const kv::ClusterMap& map, const v1::SetGroupSizeRequest& request,
+    const DirectoryParts& parts, v1::SetGroupSizeResponse* response) {
+  const kv::SetGroupSize record{request.size()};
+  const auto sized = kv::ApplyDirectoryChange(&map, record);
+  if (!sized.ok()) return sized.status();
+  if (!request.dry_run() && map.group_size != record.size) {
+    if (!request.resize()) return RemovalSteps{record};
+    return absl::AbortedError("another command has set a different size");
+  }
+  const ResizePlan plan =
+      PlanResize(*sized, parts.is_there, WithinDiskSpace(map, parts));
+  for (raft::GroupId id : plan.skipped) response->add_skipped(id.value());
+  response->set_missing_servers(plan.missing_servers);
+  RemovalSteps steps;
+  if (!request.dry_run() && !request.resize()) return steps;
+  for (const kv::GroupTarget& change : plan.changes) {
+    if (!request.dry_run()) {
+      if (change.expected != plan.changes.front().expected) break;
+      steps.emplace_back(kv::SetTarget{change});
+    }
+    v1::GroupPlan* out = response->add_groups();
+    out->set_group(change.group.value());
+    for (raft::NodeId id : change.target)
+      out->add_after(map.FindNode(id)->address.ToString());
+  }
+  return steps;
+}
+
 }  // namespace
 
 void AdminService::RemoveServer(
@@ -140,17 +170,26 @@ void AdminService::RemoveServer(
          });
 }
 
-void AdminService::RemoveServers(
-    UnaryCall<v1::RemoveServersRequest, v1::RemoveServersResponse>* call) {
+template <typename Call, typename Plan>
+void AdminService::ChangeInSteps(Call* call, Plan plan) {
   if (RefusesChange(call)) return;
   ChangeMembersInSteps(
       loop_->handler(), rules_.directory,
-      [call = call->shared_from_this(),
+      [call = call->shared_from_this(), plan,
        parts = rules_.directory](const kv::ClusterMap& map) {
-        return PlanRequestedRemoval(map, call->request(), parts,
-                                    &call->response());
+        return plan(map, call->request(), parts, &call->response());
       },
       FinishWith(call->shared_from_this()));
+}
+
+void AdminService::RemoveServers(
+    UnaryCall<v1::RemoveServersRequest, v1::RemoveServersResponse>* call) {
+  ChangeInSteps(call, &PlanRequestedRemoval);
+}
+
+void AdminService::SetGroupSize(
+    UnaryCall<v1::SetGroupSizeRequest, v1::SetGroupSizeResponse>* call) {
+  ChangeInSteps(call, &PlanRequestedSize);
 }
 
 }  // namespace kv739::server

@@ -75,6 +75,7 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("SetBalancing", &AdminService::SetBalancing);
   AddMethod("SetLeaderZone", &AdminService::SetLeaderZone);
   AddMethod("SpreadOverHosts", &AdminService::SpreadOverHosts);
+  AddMethod("SetGroupSize", &AdminService::SetGroupSize);
   AddMethod("SetToken", &AdminService::SetToken);
   AddMethod("RemoveToken", &AdminService::RemoveToken);
   AddMethod("ListTokens", &AdminService::ListTokens);

@@ -116,6 +116,10 @@ class AdminService {
       UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call);
   void SpreadOverHosts(
       UnaryCall<v1::SpreadOverHostsRequest, v1::SpreadOverHostsResponse>* call);
+  template <typename Call, typename Plan>
+  void ChangeInSteps(Call* call, Plan plan);
+  void SetGroupSize(
+      UnaryCall<v1::SetGroupSizeRequest, v1::SetGroupSizeResponse>* call);
   void SetLeaderZone(
       UnaryCall<v1::SetLeaderZoneRequest, v1::SetLeaderZoneResponse>* call);
   void SetToken(UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call);

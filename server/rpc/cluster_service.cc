@@ -145,6 +145,7 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
   out->set_cluster_id(map.cluster_id);
   out->set_epoch(map.epoch);
   out->set_groups_per_five(map.groups_per_five);
+  out->set_group_size(map.group_size);
   for (const kv::NodeInfo& node : map.nodes) {
     v1::Node* n = out->add_nodes();
     n->set_id(node.id.value());

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Side by side with other systems: five members each, on this host and this
-# disk, in turn, with the same loop, keys and sizes (`kv739 bench`). Prints tables
+# Side by side with other systems: as many members each, on this host and
+# this disk, in turn, with the same loop, keys and sizes (`kv739 bench`). Prints tables
 # of ratios as markdown, and keeps every result as JSON for plot.py. Needs
 # python3 and those systems; `./run install compare` gets etcd and Valkey.
 set -euo pipefail
@@ -15,6 +15,7 @@ usage: tests/benchmark/compare.sh [OPTION...]
 
   --with A,B,...   what to compare with (etcd): etcd, valkey, redis, zookeeper;
                    tls, this build with TLS; other, the build in KV739_OTHER_BUILD
+  --members 3|5    of each system (5)
   --rounds N       alternating rounds (5); the table has median, lowest, highest
   --seconds S      that each row is measured (5), after --warmup S (1)
   --rows A,B,...   rows to run (all): put-unary-1 put-unary-64 put-unary-256
@@ -39,10 +40,11 @@ ALL_ROWS=(put-unary-1 put-unary-64 put-unary-256 put-threads-64 put-async-1000 g
   get-threads-64 a-threads-64 b-threads-64 c-threads-64 e-threads-64 f-threads-64 p99
   put-threads-1 get-threads-1 get-async-1000 set-threads-64 set-async-1000)
 rivals=(etcd)
-rounds=5 seconds=5 warmup=1 keys=100000 value_size=256 rows=("${ALL_ROWS[@]}") curve='' out=''
+size=5 rounds=5 seconds=5 warmup=1 keys=100000 value_size=256 rows=("${ALL_ROWS[@]}") curve='' out=''
 number() { [[ $2 =~ ^[0-9]+([.][0-9]+)?$ ]] || die "$1 takes a number, not '$2'"; echo "$2"; }
 while (($#)); do
   case $1 in
+    --members) size=${2:-}; [[ $size == [35] ]] || die "--members takes 3 or 5"; shift ;;
     --rounds) rounds=$(number "$1" "${2:-}"); shift ;;
     --seconds) seconds=$(number "$1" "${2:-}"); shift ;;
     --warmup) warmup=$(number "$1" "${2:-}"); shift ;;
@@ -87,18 +89,19 @@ done
 is_ours() { [[ $1 == kv739 || $1 == tls || $1 == other ]]; }
 out=${out:-.local/compare/$(date +%Y%m%d-%H%M%S)}
 mkdir -p "$out"
+echo "$size" >"$out/members"
 work=$(mktemp -d "${TMPDIR:-/tmp}/kv739-compare.XXXXXX")
 trap 'stop_servers; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 
-etcd_endpoints=$(for i in 1 2 3 4 5; do printf '%slocalhost:%d' "$([[ $i == 1 ]] || echo ,)" $((ports + i)); done)
+etcd_endpoints=$(for i in $(seq "$size"); do printf '%slocalhost:%d' "$([[ $i == 1 ]] || echo ,)" $((ports + i)); done)
 
 # Each start_ sets `driver`, the command that loads the system.
 start_etcd() {
   local i peers='' client peer
   driver=("$kv739" bench --target etcd --endpoint "$etcd_endpoints")
-  for i in 1 2 3 4 5; do peers+="${peers:+,}m$i=http://127.0.0.1:$((ports + 10 + i))"; done
-  for i in 1 2 3 4 5; do
+  for i in $(seq "$size"); do peers+="${peers:+,}m$i=http://127.0.0.1:$((ports + 10 + i))"; done
+  for i in $(seq "$size"); do
     client=http://127.0.0.1:$((ports + i)) peer=http://127.0.0.1:$((ports + 10 + i))
     etcd --name "m$i" --data-dir "$work/etcd$i" --log-level error --logger zap \
       --initial-cluster "$peers" --initial-cluster-state new \
@@ -118,8 +121,8 @@ start_etcd() {
 start_valkey() { start_redis valkey-server; }
 start_redis() {
   local i primary=$((ports + 51)) follow=()
-  driver=("$rival_bench" redis "127.0.0.1:$primary")
-  for i in 1 2 3 4 5; do
+  driver=("$rival_bench" redis "127.0.0.1:$primary" --members "$size")
+  for i in $(seq "$size"); do
     mkdir "$work/redis$i"
     "${1:-redis-server}" --bind 127.0.0.1 --port $((ports + 50 + i)) --dir "$work/redis$i" --save '' \
       --appendonly yes --appendfsync always --repl-diskless-sync-delay 0 "${follow[@]}" \
@@ -128,7 +131,7 @@ start_redis() {
     follow=(--replicaof 127.0.0.1 "$primary")
   done
   for _ in $(seq 200); do
-    [[ $(redis-cli -p "$primary" info replication 2>/dev/null | grep -c state=online) != 4 ]] || return 0
+    [[ $(redis-cli -p "$primary" info replication 2>/dev/null | grep -c state=online) != $((size - 1)) ]] || return 0
     sleep 0.1
   done
   cat "$work"/redis*.log >&2
@@ -137,8 +140,8 @@ start_redis() {
 
 start_zookeeper() {
   local i members=()
-  for i in 1 2 3 4 5; do members+=("server.$i=127.0.0.1:$((ports + 70 + i)):$((ports + 80 + i))"); done
-  for i in 1 2 3 4 5; do
+  for i in $(seq "$size"); do members+=("server.$i=127.0.0.1:$((ports + 70 + i)):$((ports + 80 + i))"); done
+  for i in $(seq "$size"); do
     mkdir "$work/zookeeper$i"
     echo "$i" >"$work/zookeeper$i/myid"
     printf '%s\n' tickTime=2000 initLimit=10 syncLimit=5 maxClientCnxns=0 admin.enableServer=false \
@@ -149,7 +152,7 @@ start_zookeeper() {
     pids+=($!)
   done
   for _ in $(seq 300); do
-    for i in 1 2 3 4 5; do
+    for i in $(seq "$size"); do
       driver=("$rival_bench" zookeeper "127.0.0.1:$((ports + 60 + i))")
       [[ $(ask $((ports + 60 + i)) srvr 2>/dev/null) != *'Mode: leader'* ]] || return 0
     done
@@ -179,7 +182,7 @@ YAML
 # start_ours BUILD OPTION_OF_THE_COMMAND...
 start_ours() {
   driver=("$1/client/command/kv739" -c "$work/cluster.conf" "${@:2}" bench)
-  start_servers "$1" "$work/cluster.conf" -- "${@:2}"
+  start_servers "$1" "$work/cluster.conf" --servers "$size" -- "${@:2}"
 }
 
 # Those that answer are ours: where a port was taken, somebody else would be
@@ -193,7 +196,7 @@ check_alive() {
   done
 }
 
-# The sum of some metrics over our five servers, a line each.
+# The sum of some metrics over our servers, a line each.
 metrics() {
   scrape_servers | awk '
     { name = $1; sub(/[{].*/, "", name) }

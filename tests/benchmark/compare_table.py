@@ -10,6 +10,7 @@ import json
 import os
 import statistics
 import sys
+from pathlib import Path
 
 # Row: what it is called, the figure that is compared, its unit and scale.
 RATE = ("ops_per_second", "k/s", 1e-3)
@@ -36,8 +37,9 @@ ROWS = {
 }
 PROMISES = {
     "etcd": "Raft. Writes are synced on a majority, reads are linearizable.",
-    "redis": "A primary and four replicas, `appendfsync always`, `WAIT 2` behind writes. No consensus: "
-             "a failover can lose acknowledged writes, and reads ask nobody else.",
+    "redis": "A primary with replicas, `appendfsync always`, and `WAIT` for a majority behind "
+             "writes. No consensus: a failover can lose acknowledged writes, and reads ask "
+             "nobody else.",
     "zookeeper": "Consensus. Writes are synced on a majority. Reads come from the leader's memory "
                  "without asking the others, and may be stale.",
     "tls": "kv739 with `tls.mode: require`.",
@@ -105,7 +107,7 @@ def trouble(systems):
     return ", ".join(parts)
 
 
-def table(results: dict, rival: str) -> None:
+def table(results: dict, rival: str, members: str) -> None:
     # The row p99 needs one of etcd's that may not have been asked for.
     shown = [row for row in ROWS if {rival, "kv739"} <= results.get(row, {}).keys()]
     if not shown:
@@ -113,9 +115,9 @@ def table(results: dict, rival: str) -> None:
     some, theirs = (next(iter(results[shown[0]][s].values())) for s in ("kv739", rival))
     name = ("%s %s" % (rival, theirs["settings"]["etcd_version"])).strip()
     rounds = max(len(rounds) for systems in results.values() for rounds in systems.values())
-    print("kv739 %s and %s, five members each in turn; %d cores; %d keys, values of %d bytes; "
+    print("kv739 %s and %s, %s members each in turn; %d cores; %d keys, values of %d bytes; "
           "%d round%s of %g s a row: median (lowest…highest).\n" % (
-              some["version"], name, some["machine"]["cores"], some["settings"]["keys"],
+              some["version"], name, members, some["machine"]["cores"], some["settings"]["keys"],
               some["settings"]["value_size"], rounds, "" if rounds == 1 else "s",
               some["settings"]["seconds"]))
     print("%s: %s\n" % (rival, PROMISES[rival]))
@@ -160,8 +162,9 @@ def main():
     if not results:
         sys.exit("no results in %s" % sys.argv[1])
     results["p999"] = results.get("put-threads-64", {})
+    noted = Path(sys.argv[1], "members")
     for rival in PROMISES:
-        table(results, rival)
+        table(results, rival, noted.read_text().strip() if noted.exists() else "5")
 
 
 if __name__ == "__main__":

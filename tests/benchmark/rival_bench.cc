@@ -181,13 +181,17 @@ int Main(int argc, char** argv) {
       ->check(CLI::IsMember({"redis", "zookeeper"}));
   app.add_option("SERVER", server, "host:port of the one that leads")
       ->required();
+  int members = 5;
+  app.add_option("--members", members, "Redis waits for a majority of these")
+      ->check(CLI::Range(1, 9));
   AddBenchOptions(&app, &arguments);
   CLI11_PARSE(app, argc, argv);
   arguments.target = system;
   arguments.mode = "async";
   const auto addresses = ResolveHostPort(server);
   if (!addresses.ok()) GiveUp(addresses.status().message());
-  const std::unique_ptr<RivalProtocol> protocol = NewRivalProtocol(system);
+  const std::unique_ptr<RivalProtocol> protocol =
+      NewRivalProtocol(system, members);
   command::Context context(
       {}, {.in = std::cin, .out = std::cout, .err = std::cerr, .env = getenv});
   return command::Bench(

@@ -10,6 +10,9 @@ namespace {
 
 class Redis final : public RivalProtocol {
  public:
+  explicit Redis(int members)
+      : wait_(absl::StrCat("WAIT ", members / 2, " 0\r\n")) {}
+
   std::string Hello() const override { return "PING\r\n"; }
 
   void Add(const Operation& o, std::string* out) const override {
@@ -20,8 +23,8 @@ class Redis final : public RivalProtocol {
     }
   }
 
-  // With the primary a majority of five. It answers only when they have all.
-  absl::string_view AfterWrites() const override { return "WAIT 2 0\r\n"; }
+  // With the primary a majority. It answers only when they have all.
+  absl::string_view AfterWrites() const override { return wait_; }
 
   std::optional<Result> Take(absl::string_view* in) const override {
     const size_t end = in->find("\r\n");
@@ -43,6 +46,9 @@ class Redis final : public RivalProtocol {
     in->remove_prefix(size);
     return result;
   }
+
+ private:
+  const std::string wait_;
 };
 
 // Keys are children of the root.
@@ -110,8 +116,9 @@ class ZooKeeper final : public RivalProtocol {
 
 }  // namespace
 
-std::unique_ptr<RivalProtocol> NewRivalProtocol(absl::string_view name) {
-  if (name == "redis") return std::make_unique<Redis>();
+std::unique_ptr<RivalProtocol> NewRivalProtocol(absl::string_view name,
+                                                int members) {
+  if (name == "redis") return std::make_unique<Redis>(members);
   if (name == "zookeeper") return std::make_unique<ZooKeeper>();
   return nullptr;
 }

@@ -26,7 +26,8 @@ class RivalProtocol {
 };
 
 // Null unless `name` is "redis" or "zookeeper".
-std::unique_ptr<RivalProtocol> NewRivalProtocol(absl::string_view name);
+std::unique_ptr<RivalProtocol> NewRivalProtocol(absl::string_view name,
+                                                int members);
 
 }  // namespace kv739::bench
 

@@ -174,6 +174,8 @@ void Change(Input* in) {
         change = kv::SetLeaderZone{std::string(in->Byte(), 'z')};
         if (std::get<kv::SetLeaderZone>(change).zone.size() == 255) {
           change = kv::SpreadOverHosts{};
+        } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 200) {
+          change = kv::SetGroupSize{static_cast<uint32_t>(in->Below(7))};
         }
         break;
       case 15:

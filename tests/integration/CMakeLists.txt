@@ -135,6 +135,11 @@ foreach(case Identity Health)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
+add_test(NAME groups_of_three
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/groups_of_three.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(groups_of_three PROPERTIES LABELS integration TIMEOUT 400
+  ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+
 # The acceptance test, and the rules of starting servers on separate hosts.
 function(kv739_hosts_test name labels timeout case)
   add_test(NAME separate_hosts${name}

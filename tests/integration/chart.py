@@ -68,6 +68,7 @@ class Chart(unittest.TestCase):
         for values, reason in {
             "image=": "image is not set",
             "replicas=2": "replicas",
+            "groupSize=4": "groupSize",
             "replicas=2000": "replicas",
             "restore.claim= ": "claim",
             "restore.claim=c,restore.args={--dry-run}": "stay closed",
@@ -106,6 +107,14 @@ class Chart(unittest.TestCase):
     def test_values_at_their_limits_are_accepted(self) -> None:
         for limit in ("256Mi", "0.25Gi", "268435456", "3e8", "1Ti", "null"):
             self.output(helm(f"resources.limits.memory={limit}"))
+
+    def test_groups_of_three(self) -> None:
+        for size, founders in (("3", 3), ("5", 5), ("null", 5)):
+            text = self.output(helm(f"groupSize={size},replicas=9"))
+            self.assertEqual("group_size=" in text, size == "3")
+            self.assertIn(f"--expect={founders}\n", text)
+        budget = self.render("groupSize=3,replicas=9")["PodDisruptionBudget"]
+        self.assertEqual(budget["spec"]["maxUnavailable"], 1)
 
     def test_names_fit_into_labels(self) -> None:
         self.output(helm("", release="x" * 46))

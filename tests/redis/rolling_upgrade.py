@@ -62,6 +62,23 @@ class RollingUpgrade(unittest.TestCase):
             with self.subTest(program), fixture.Cluster(OPTIONS.build) as cluster:
                 self.upgrade(cluster, Path(program))
 
+    def test_groups_of_three_reject_each_release(self) -> None:
+        for program in RELEASES.split(":"):
+            with self.subTest(program), fixture.Cluster(OPTIONS.build) as cluster:
+                cluster.configure(4)
+                plain = cluster.home / "plain.conf"
+                plain.write_text(cluster.config.read_text())
+                cluster.config.write_text("group_size=3\n" + plain.read_text())
+                # The level stays at 1, because the fourth server has never run.
+                for server in range(3):
+                    cluster.launch(server)
+                fixture.wait_for("a leader", cluster.leaders)
+                for flags in ([], ["--join"]):
+                    old = cluster.spawn([Path(program).resolve(), "--cluster", plain, "--listen",
+                                         cluster.address(3), "--data", "old", *flags])
+                    self.assertEqual(old.says("feature level 14").wait(fixture.TIMEOUT_S), 3)
+                self.assertEqual(cluster.status()["feature_level"], 1)
+
     def upgrade(self, cluster: fixture.Cluster, program: Path) -> None:
         cluster.configure(5, groups_per_five=2, redis=True)
         cluster.settings.write_text(servers.SMALL_STORAGE)

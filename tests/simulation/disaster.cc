@@ -34,6 +34,8 @@ Profile DisasterProfile(uint64_t seed, const DisasterShape& shape) {
   Profile profile = DrawProfile(DisasterOptions(seed, false));
   profile.servers = shape.servers;
   profile.groups_per_five = shape.groups_per_five;
+  profile.faults.set(static_cast<size_t>(Fault::kGroupsOfThree),
+                     shape.group_size == 3);
   profile.clients = 3;
   profile.workers = 1;
   profile.think_ms = 300;
@@ -178,9 +180,9 @@ void Disaster::RunUntilLoss() {
   const uint64_t least_ms = shape_.lagging ? 700 : 0;
   for (int server = 0; server < shape_.servers; ++server) {
     if (IsLost(server) || (random_.Chance(1, 4) && !shape_.lagging)) continue;
-    const int first = server / 5 * 5;
-    if (absl::c_none_of(shape_.lost, [first](int lost) {
-          return lost >= first && lost < first + 5;
+    const int first = server / shape_.group_size * shape_.group_size;
+    if (absl::c_none_of(shape_.lost, [&](int lost) {
+          return lost >= first && lost < first + shape_.group_size;
         })) {
       continue;
     }
@@ -458,8 +460,12 @@ std::string Disaster::Unfinished() {
   }
   for (const kv::GroupInfo& group : map->groups) {
     if (what.empty() &&
-        group.members.size() < std::min<size_t>(shape_.servers, 5)) {
+        group.members.size() <
+            std::min<size_t>(shape_.servers, shape_.group_size)) {
       what = absl::StrCat("group ", group.id.value(), " has too few voters");
+    }
+    if (what.empty() && group.members.size() > map->group_size) {
+      what = absl::StrCat("group ", group.id.value(), " has too many voters");
     }
   }
   // This also finds intents, decisions, and keys of other groups' slots.

@@ -29,6 +29,7 @@ struct DisasterShape {
   int groups_per_five = 1;
   std::vector<int> lost;  // by their lines in the cluster file
   bool lagging = false;   // all survivors miss moves, each at another time
+  int group_size = 5;
 };
 // The seed chooses among all kinds.
 DisasterShape DrawDisaster(uint64_t seed);

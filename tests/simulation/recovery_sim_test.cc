@@ -59,6 +59,17 @@ TEST_F(RecoveryTest, AnyLossAtAnyStep) {
   EXPECT_GT(half_done, 0u);
 }
 
+TEST_F(RecoveryTest, GroupsOfThreeStayAtThree) {
+  uint64_t seed = 0;
+  for (DisasterShape shape : std::vector<DisasterShape>{{8, 1, {0, 1}},
+                                                        {7, 2, {3, 4}},
+                                                        {9, 1, {0, 1, 2}},
+                                                        {6, 1, {3, 4, 5}}}) {
+    shape.group_size = 3;
+    EXPECT_EQ(Disaster(++seed, shape).Run(), "") << seed;
+  }
+}
+
 TEST_F(RecoveryTest, PlansMustNameExactlyTheLostServers) {
   Disaster disaster(1, {5, 1, {0, 1, 2}});
   disaster.RunUntilLoss();

@@ -22,9 +22,9 @@ class LargeStartTest : public ::testing::Test {
     EXPECT_TRUE(server::StartLogging(log).ok());
   }
 
-  void Begin(int servers) {
+  void Begin(int servers, uint32_t group_size = kv::kDefaultGroupSize) {
     servers_ = servers;
-    cluster_ = std::make_unique<LargeCluster>(servers);
+    cluster_ = std::make_unique<LargeCluster>(servers, group_size);
   }
   bool Await(uint64_t seconds, const std::function<bool()>& done) {
     return cluster_->RunUntil(seconds, [&] {
@@ -138,6 +138,17 @@ TEST_F(LargeStartTest, VouchedIncarnationsRevealLostDisks) {
   ASSERT_EQ(cluster_->newest_map()->feature_level, 0u);
   cluster_->Restart(19, /*new_disk=*/false);
   ExpectLostDisksAreRecognized();
+}
+
+TEST_F(LargeStartTest, LostDisksOfGroupsOfThreeAreRecognized) {
+  Begin(21, /*group_size=*/3);
+  ASSERT_TRUE(Await(10, [&] { return cluster_->Serves(0); }));
+  cluster_->Kill(20);
+  ASSERT_TRUE(AwaitServing(20));
+  ASSERT_TRUE(Await(10, [&] { return cluster_->WriteEverywhere(); }));
+  cluster_->Restart(20, /*new_disk=*/false);
+  ExpectLostDisksAreRecognized();
+  EXPECT_FALSE(cluster_->HasNewId(20));
 }
 
 TEST_F(LargeStartTest, TheFeatureLevelRevealsLostDisks) {

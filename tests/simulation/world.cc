@@ -100,6 +100,7 @@ World::World(const Options& options, Profile profile)
   const int all = profile_.servers + profile_.later;
   file_.groups_per_five = static_cast<uint32_t>(profile_.groups_per_five);
   file_.hash_tags = profile_.hash_tags;
+  file_.group_size = profile_.first_group_size();
   net_ = std::make_unique<SimNet>(this, all, profile_.clients);
   streams_ = std::make_unique<SnapshotStreams>(this);
   for (int i = 0; i < all; ++i) {
@@ -483,6 +484,11 @@ void World::AwaitEndings() {
     return what.empty();
   });
   if (!ended) checks_.Fail(absl::StrCat("P15 ", what, DescribeMap()));
+  if (!RunUntilTrue(kEndingNanos, [&] {
+        return (what = faults_->sizes().Unfinished(*NewestMap())).empty();
+      })) {
+    checks_.Fail(absl::StrCat("P47 ", what, DescribeMap()));
+  }
   faults_->elections().Stop();
 }
 

@@ -121,6 +121,8 @@ void FaultMaker::Make(Fault fault) {
       return;
     case Fault::kZones:
       return zones_.Act();
+    case Fault::kResizes:
+      return sizes_.Act();
     case Fault::kStrikes:
       return world_->applications()->strikes().Arm();
     case Fault::kShuttle:

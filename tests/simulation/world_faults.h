@@ -9,6 +9,7 @@
 
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world_elections.h"
+#include "tests/simulation/world_group_sizes.h"
 #include "tests/simulation/world_growth.h"
 #include "tests/simulation/world_health.h"
 #include "tests/simulation/world_heavy_writer.h"
@@ -39,7 +40,8 @@ class FaultMaker {
         heavy_writer_(world),
         removals_(world, seed + 5),
         zones_(world, seed + 6),
-        health_(world, seed + 7) {}
+        health_(world, seed + 7),
+        sizes_(world, seed + 8) {}
   void Start();
   // No new faults from now on, except for elections and heavy writes.
   void Stop();
@@ -53,6 +55,7 @@ class FaultMaker {
   const LostServers& lost() const { return lost_; }
   Elections& elections() { return elections_; }
   Health& health() { return health_; }
+  GroupSizes& sizes() { return sizes_; }
 
  private:
   void Later(Fault fault);
@@ -90,6 +93,7 @@ class FaultMaker {
   Removals removals_;
   Zones zones_;
   Health health_;
+  GroupSizes sizes_;
   bool stopped_ = false;
 };
 

@@ -62,18 +62,18 @@ std::string Growth::Unfinished(const kv::ClusterMap& map) {
     return "balancing is paused";
   }
   if (map.feature_level == 0) return "";
-  if (HasIdleSpares(map)) return "the spares do not form a group";
+  if (HasIdleSpares(world_, map)) return "the spares do not form a group";
   // SmallDisks knows the shares that are due there.
   if (world_->profile().has(Fault::kSmallDisks)) return "";
   return kv::PlanSlots(map).empty() ? "" : "slots are not balanced";
 }
 
-bool Growth::HasIdleSpares(const kv::ClusterMap& map) {
-  const auto runs = [this](raft::NodeId id) {
-    const SimServer* server = world_->FindServer(id);
+bool HasIdleSpares(World* world, const kv::ClusterMap& map) {
+  const auto runs = [world](raft::NodeId id) {
+    const SimServer* server = world->FindServer(id);
     return server != nullptr && server->running();
   };
-  size_t needed = kv::kFullGroup;
+  size_t needed = map.group_size;
   // One is kept for each dead voter.
   for (const auto& [node, places] : map.Places()) needed += runs(node) ? 0 : 1;
   size_t spares = 0;

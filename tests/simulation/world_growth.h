@@ -15,6 +15,9 @@ namespace kv739::world {
 
 class World;
 
+// Spares that are enough for another group.
+bool HasIdleSpares(World* world, const kv::ClusterMap& map);
+
 class Growth {
  public:
   Growth(World* world, uint64_t seed) : world_(world), random_(seed) {}
@@ -26,9 +29,6 @@ class Growth {
   std::string Unfinished(const kv::ClusterMap& map);
 
  private:
-  // Spares that are enough for another group.
-  bool HasIdleSpares(const kv::ClusterMap& map);
-
   World* const world_;
   sim::SimRandom random_;
 };

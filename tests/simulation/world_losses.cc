@@ -94,7 +94,7 @@ void Losses::CopyOrPutBack() {
 void Losses::StartMostOnNewDisks() {
   const auto map = world_->NewestMap();
   if (map == nullptr) return;
-  size_t smallest = kv::kFive;
+  size_t smallest = kv::kDefaultGroupSize;
   for (const kv::GroupInfo& group : map->groups) {
     const raft::Configuration* now = world_->checks().configuration(group.id);
     if (now == nullptr || group.changing() || now->joint()) return;

@@ -10,7 +10,8 @@ namespace {
 
 bool HasOtherShape(const Profile& a, const Profile& b) {
   const auto groups = [](const Profile& p) {
-    return std::max(p.servers / 5, 1) * p.groups_per_five;
+    return std::max(p.servers / static_cast<int>(p.first_group_size()), 1) *
+           p.groups_per_five;
   };
   return groups(a) != groups(b) || a.hash_tags != b.hash_tags;
 }

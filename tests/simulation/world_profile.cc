@@ -104,7 +104,9 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"limited-link", 12, 6'000},
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
-    {"sick-server", 0, 0},  // in most worlds that would be calm
+    {"sick-server", 0, 0},      // in most worlds that would be calm
+    {"groups-of-three", 0, 0},  // see DrawGroupSizes()
+    {"resizes", 0, 4'000},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -122,6 +124,7 @@ constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr uint64_t kHealthStream = 0x4ea174;
 constexpr uint64_t kSicknessStream = 0x51c4;
+constexpr uint64_t kGroupSizeStream = 0x3035;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -373,8 +376,28 @@ void DrawZones(sim::SimRandom* random, Profile* p) {
   }
 }
 
+// Worlds that were asked for another kind keep their shape.
+void DrawGroupSizes(const Options& options, Profile* p) {
+  sim::SimRandom random(sim::SimRandom(options.seed + kGroupSizeStream).Next());
+  for (const Fault kind : {Fault::kGroupsOfThree, Fault::kResizes}) {
+    const auto i = static_cast<size_t>(kind);
+    const bool drawn = random.Chance(1, 3) && !options.without[i] &&
+                       options.with.none() && p->servers + p->later >= 6;
+    p->faults[i] = drawn || options.with[i];
+    if (options.with[i] && p->servers + p->later < 6) p->servers = 7;
+  }
+  if (p->old_server >= 0) Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
+  // These count on the servers that each group has.
+  for (const Fault other :
+       {Fault::kPoorMajority, Fault::kOldCopy, Fault::kLostServers,
+        Fault::kSmallDisks, Fault::kTightDisks, Fault::kHeavyWrites}) {
+    if (p->has(other)) Drop({Fault::kResizes}, p);
+  }
+}
+
 void DrawSmallDisks(sim::SimRandom* random, Profile* p) {
-  const int first_spare = p->servers / 5 * 5;
+  const auto size = static_cast<int>(p->first_group_size());
+  const int first_spare = p->servers / size * size;
   for (int i = first_spare; i < p->servers + p->later; ++i) {
     if (i > first_spare && random->Chance(2, 3)) continue;
     p->small_disks[i] = random->Between(20, 700) << 20;
@@ -461,18 +484,20 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
+  sim::SimRandom unused(0);  // for the kinds of DrawGroupSizes()
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kSickServer) ? sickness
-        : i > static_cast<size_t>(Fault::kQueues)    ? health
-        : i > static_cast<size_t>(Fault::kRanges)    ? workloads
-        : i == static_cast<size_t>(Fault::kZones)    ? zones
-        : i == static_cast<size_t>(Fault::kRanges)   ? ranges
-        : i >= static_cast<size_t>(Fault::kBackups)  ? backups
-        : i >= kApplicationKinds                     ? applications
-        : i >= static_cast<size_t>(Fault::kGrowth)   ? growth
-        : i < kLateKinds                             ? random
-                                                     : late;
+        i > static_cast<size_t>(Fault::kSickServer)    ? unused
+        : i == static_cast<size_t>(Fault::kSickServer) ? sickness
+        : i > static_cast<size_t>(Fault::kQueues)      ? health
+        : i > static_cast<size_t>(Fault::kRanges)      ? workloads
+        : i == static_cast<size_t>(Fault::kZones)      ? zones
+        : i == static_cast<size_t>(Fault::kRanges)     ? ranges
+        : i >= static_cast<size_t>(Fault::kBackups)    ? backups
+        : i >= kApplicationKinds                       ? applications
+        : i >= static_cast<size_t>(Fault::kGrowth)     ? growth
+        : i < kLateKinds                               ? random
+                                                       : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
     p.faults[i] = (drawn && !calm && !options.without[i]) || options.with[i];
     p.every_ms[i] =
@@ -576,6 +601,7 @@ Profile DrawProfile(const Options& options) {
     p.groups_per_five = std::min(p.groups_per_five, 2);
   }
   if (p.has(Fault::kZones)) DrawZones(&zones, &p);
+  DrawGroupSizes(options, &p);
   if (p.has(Fault::kSmallDisks)) DrawSmallDisks(&growth, &p);
   if (p.has(Fault::kHeavyWrites)) {
     p.move_page_bytes = 1;

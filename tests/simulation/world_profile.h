@@ -117,6 +117,9 @@ enum class Fault : uint8_t {
   kSlowSyncs,
   kTightDisks,  // see world_tight_disks.h
   kSickServer,  // see world_sickness.h
+  // see world_group_sizes.h
+  kGroupsOfThree,  // at the start
+  kResizes,
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -187,10 +190,13 @@ struct Profile {
   uint64_t max_uncommitted_bytes = raft::Options().max_uncommitted_bytes;
 
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
+  uint32_t first_group_size() const {
+    return has(Fault::kGroupsOfThree) ? 3 : 5;
+  }
   // Groups are formed or closed, so the planner has short waits.
   bool changes_groups() const {
     return has(Fault::kGrowth) || has(Fault::kRemovals) ||
-           has(Fault::kMembers) || has(Fault::kZones);
+           has(Fault::kMembers) || has(Fault::kZones) || has(Fault::kResizes);
   }
   std::string Describe() const;
 };

@@ -96,6 +96,22 @@ TEST_F(WorldTest, StrangersAndObstacles) {
   EXPECT_EQ(all.obstacles_checked, 2u);
 }
 
+TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {
+  Result all;
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    Options options{.seed = seed, .seconds = 40};
+    options.without.set();
+    for (const Fault fault : {Fault::kResizes, Fault::kMoves, Fault::kKill}) {
+      options.with.set(static_cast<size_t>(fault));
+    }
+    const Result result = Run(options);
+    all.shrunk += result.shrunk;
+    all.grown += result.grown;
+  }
+  EXPECT_GT(all.shrunk, 0u);
+  EXPECT_GT(all.grown, 0u);
+}
+
 TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
   uint64_t checks = 0;
   for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 12); ++seed) {

@@ -58,7 +58,9 @@ void Zones::CutOff(const std::string& zone, bool cut) {
 
 void Zones::CheckLeaders(const kv::ClusterMap& before,
                          const std::string& lost) {
-  if (world_->profile().faults.count() > 1) return;
+  const Profile& profile = world_->profile();
+  if (profile.faults.count() > (profile.has(Fault::kGroupsOfThree) ? 2 : 1))
+    return;
   const auto now = world_->NewestMap();
   for (const kv::GroupInfo& group : before.groups) {
     if (group.changing() || *now->FindGroup(group.id) != group ||
@@ -88,16 +90,17 @@ size_t Zones::VotersIn(const kv::GroupInfo& group,
       group.members, [&](raft::NodeId node) { return TrueZone(node) == zone; });
 }
 
-// Each zone can give two voters to each set of five servers.
+// Each zone can give a minority of the voters to each set of servers.
 bool Zones::CanBeSpread(const kv::ClusterMap& map) const {
-  std::set<std::vector<raft::NodeId>> fives;
+  std::set<std::vector<raft::NodeId>> sets;
   std::set<raft::NodeId> voters;
   for (const kv::GroupInfo& group : map.groups) {
-    fives.insert(group.members);
+    if (group.members.size() != map.group_size) return false;
+    sets.insert(group.members);
     voters.insert(group.members.begin(), group.members.end());
   }
   // Replacements can leave sibling groups on different servers.
-  if (voters.size() != 5 * fives.size()) return false;
+  if (voters.size() != map.group_size * sets.size()) return false;
   std::map<std::string, size_t> servers;
   for (const kv::NodeInfo& node : map.nodes) {
     if (node.state == kv::NodeState::kLeft) continue;
@@ -109,7 +112,7 @@ bool Zones::CanBeSpread(const kv::ClusterMap& map) const {
   }
   size_t usable = 0;
   for (const auto& [zone, count] : servers) {
-    usable += std::min(count, 2 * fives.size());
+    usable += std::min(count, map.group_size / 2 * sets.size());
   }
   return usable >= voters.size();
 }

@@ -339,11 +339,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=Path, default=DEFAULT_BUILD)
     parser.add_argument("--config", type=Path, required=True, help="the cluster file to write")
+    parser.add_argument("--servers", type=int, default=5)
     parser.add_argument("--groups", type=int, default=1)
     parser.add_argument("--settings", type=Path)
     parser.add_argument("client_options", nargs="*", help="options of kv739, after --")
     options = parser.parse_args()
-    with (running(options.build, 5, options.groups, options.settings or "",
+    with (running(options.build, options.servers, options.groups, options.settings or "",
                   client_options=options.client_options) as cluster,
           contextlib.suppress(KeyboardInterrupt)):
         options.config.write_text(cluster.config.read_text())

@@ -123,6 +123,7 @@ Json StatusJson(const ClusterView& view, bool with_keys) {
                {"generation", HexId(view.generation)},
                {"epoch", view.epoch},
                {"feature_level", view.feature_level},
+               {"group_size", view.group_size},
                {"servers", ServersJson(view)},
                {"groups", Json::array()}};
   for (const GroupView& group : view.groups) {

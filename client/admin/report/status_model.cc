@@ -502,6 +502,27 @@ void AddFileNotice(const kv::ClusterFile& file, ClusterView* view) {
       "; replace it on all hosts with the output of `kv739 member file`"));
 }
 
+// Says why some servers are in no group, and what would put them to work.
+void AddSpareNotice(const kv::ClusterFile& file, ClusterView* view) {
+  const int64_t spares =
+      std::ranges::count(view->servers, true, &ServerView::spare);
+  if (spares == 0) return;
+  const int64_t missing = view->group_size + file.keep_spares - spares;
+  const int64_t usable =
+      std::ranges::count(view->servers, "active", &ServerView::membership) -
+      file.keep_spares;
+  std::string& text = view->notices.emplace_back(
+      Count(spares, "spare") + " can replace failed voters; ");
+  text += missing > 0 ? Count(missing, "more server") : "`kv739 group add`";
+  text += " would form another group";
+  if (missing > 0 &&
+      usable / 3 > std::max<int64_t>(1, usable / view->group_size)) {
+    absl::StrAppend(&text,
+                    ", or group_size=3 (`kv739 group size 3`) would make ",
+                    usable / 3, " groups");
+  }
+}
+
 // Several servers may report the same stranger.
 void AddWarnings(const ClusterAnswers& answers, ClusterView* view) {
   std::set<std::string> warnings;
@@ -620,11 +641,13 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.cluster_id = answers.map->cluster_id();
     view.epoch = answers.map->epoch();
     view.feature_level = answers.map->feature_level();
+    if (const auto size = answers.map->group_size()) view.group_size = size;
     view.generation = answers.map->generation();
     AddServerProblems(&view);
     AddWarnings(answers, &view);
     AddEncryptionNotice(answers, &view);
     AddFileNotice(file, &view);
+    AddSpareNotice(file, &view);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {
       slots[range.group()] += range.last() - range.first() + 1;

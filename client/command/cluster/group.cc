@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -277,6 +278,82 @@ int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   return kOk;
 }
 
+int ShowGroupSize(Context& context) {
+  Survey cluster;
+  if (const int code = FetchMap(context, &cluster)) return code;
+  const uint32_t size = cluster.view.group_size;
+  std::string text = absl::StrCat(size, "\n");
+  Json json = {{"group_size", size}, {"groups", Json::array()}};
+  for (const v1::Group& group : cluster.answers.map->groups()) {
+    const uint32_t voters = group.members_size();
+    if (voters == size) continue;
+    absl::StrAppend(&text, "group ", group.id(), ": ", voters, " voters\n");
+    json["groups"].push_back({{"group", group.id()}, {"voters", voters}});
+  }
+  context.Show(text, json);
+  return kOk;
+}
+
+// Also waits for the groups of an interrupted command.
+bool AwaitResize(Context& context, int size, uint64_t epoch, Survey* cluster) {
+  WaitReport report(context);
+  std::string why;
+  const bool done = Await(context, [&] {
+    if (AskCluster(context, cluster, kPerServer) != kOk ||
+        cluster->view.epoch < epoch || cluster->leader.empty()) {
+      return Poll::kWaiting;
+    }
+    std::vector<uint64_t> groups;
+    for (const v1::Group& group : cluster->answers.map->groups()) {
+      if (group.state() == v1::SERVING && group.target_size() <= size &&
+          group.members_size() != group.target_size()) {
+        groups.push_back(group.id());
+      }
+    }
+    if (groups.empty()) return Poll::kDone;
+    const auto before = std::exchange(why, WhyChanging(cluster->view, groups));
+    report.Show(why);
+    return why == before ? Poll::kWaiting : Poll::kProgress;
+  });
+  report.Clear();
+  return done;
+}
+
+int SetGroupSize(Context& context, int size, bool dry_run) {
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  v1::SetGroupSizeRequest request;
+  request.set_size(size);
+  request.set_dry_run(dry_run);
+  v1::SetGroupSizeResponse step;
+  std::string text = absl::StrCat(size, dry_run ? " (dry run)\n" : "\n");
+  Json json = {{"group_size", size}, {"groups", Json::array()}};
+  for (const char* what = "cannot set the size";; request.set_resize(true)) {
+    if (int code = MakeChange(context, cluster, what, request, &step))
+      return code;
+    for (const v1::GroupPlan& group : step.groups()) {
+      const std::vector after(group.after().begin(), group.after().end());
+      json["groups"].push_back({{"group", group.group()}, {"after", after}});
+      absl::StrAppend(&text, "group ", group.group(), ": ",
+                      absl::StrJoin(after, ", "), "\n");
+    }
+    if (dry_run || (request.resize() && step.groups().empty())) break;
+    if (AwaitResize(context, size, step.epoch(), &cluster)) continue;
+    return context.Fail(kUnknown, "stopped waiting; run it again to continue");
+  }
+  context.changed = !dry_run;
+  json["skipped"] = std::vector(step.skipped().begin(), step.skipped().end());
+  json["missing_servers"] = step.missing_servers();
+  context.Show(text, json);
+  if (step.missing_servers() > 0) {
+    return context.Fail(kNo, Count(step.missing_servers(), "more server") +
+                                 " must join to fill the groups");
+  }
+  if (step.skipped().empty()) return kOk;
+  return context.Fail(kNo, "retry later for these changing or sick groups: " +
+                               absl::StrJoin(step.skipped(), ", "));
+}
+
 int SpreadOverHosts(Context& context, const Survey& cluster) {
   if (const int code = MakeChange<v1::SpreadOverHostsResponse>(
           context, cluster, "cannot spread the voters over hosts",
@@ -327,7 +404,7 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
 }
 
 constexpr char kGroupAddHelp[] =
-    "Five spares also form a group automatically after one minute, unless "
+    "Enough spares also form a group automatically after one minute, unless "
     "keep_spares=N in the cluster file reserves them.";
 
 constexpr char kGroupRemoveHelp[] =
@@ -342,7 +419,7 @@ constexpr char kRebalanceHelp[] =
 }  // namespace
 
 void AddGroup(Command* app) {
-  Command* parent = app->AddParent("group", "Add or remove Raft groups");
+  Command* parent = app->AddParent("group", "Add, remove or resize groups");
   auto* const spares = app->Keep<std::vector<std::string>>();
   auto* const group = app->Keep<uint64_t>();
   bool* const no_wait = app->Keep(false);
@@ -350,7 +427,7 @@ void AddGroup(Command* app) {
       "add", "Create a group from spare servers", {"kv739 group add"},
       [=](Context& c) { return GroupAdd(c, *spares, !*no_wait); });
   add->add_option("SERVER", *spares,
-                  "Each spare's host:port (default: any five spares)");
+                  "Each spare's host:port (default: any spares)");
   add->add_flag("--no-wait", *no_wait, "Do not wait for the group to form");
   add->footer(kGroupAddHelp);
   Command* remove =
@@ -367,6 +444,16 @@ void AddGroup(Command* app) {
                                                    /*wait=*/false);
                               });
   AddGroupArgument(keep, group);
+  auto* const size = app->Keep<int>();
+  bool* const dry_run = app->Keep(false);
+  Command* resize = parent->Add(
+      "size", "Show or change the number of copies of each key",
+      {"kv739 group size 3 --dry-run"}, [=](Context& c) {
+        return *size == 0 ? ShowGroupSize(c) : SetGroupSize(c, *size, *dry_run);
+      });
+  resize->add_option("SIZE", *size, "3 or 5; the groups change one at a time")
+      ->check(CLI::IsMember({3, 5}));
+  resize->add_flag("--dry-run", *dry_run, "Only show each group's new voters");
 }
 
 void AddRebalance(Command* app) {

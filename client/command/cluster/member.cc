@@ -164,6 +164,9 @@ int MemberFile(Context& context) {
   if (map.groups_per_five() > 1) {
     absl::StrAppend(&text, "groups_per_five=", map.groups_per_five(), "\n");
   }
+  if (cluster.view.group_size != kv::kDefaultGroupSize) {
+    absl::StrAppend(&text, "group_size=", cluster.view.group_size, "\n");
+  }
   if (file.keep_spares > 0) {
     absl::StrAppend(&text, "keep_spares=", file.keep_spares, "\n");
   }

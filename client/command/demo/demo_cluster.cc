@@ -28,7 +28,7 @@
 namespace kv739::command {
 namespace {
 
-constexpr int kDemoServers = kv::kFive;
+constexpr int kDemoServers = kv::kDefaultGroupSize;
 // Not "localhost": the addresses determine the cluster's id, which must differ
 // from that of config/local.conf.
 constexpr char kDemoHost[] = "127.0.0.1";

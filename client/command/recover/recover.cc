@@ -148,6 +148,7 @@ int RecoverApply(Context& context, const RecoverArguments& arguments) {
   }
   recovery::ApplyOptions options;
   options.version_floor = arguments.version_floor;
+  options.group_size = environment.cluster().view.group_size;
   if (context.options.timeout_ms > 0) {
     options.step_timeout_ms = context.options.timeout_ms;
   }

@@ -69,7 +69,7 @@ std::string RecoveryReportText(const recovery::Plan& plan,
   }
   if (!report.short_groups.empty()) {
     text += LabeledText("Replicas",
-                        absl::StrCat("Fewer than five voters are left for ",
+                        absl::StrCat("Too few voters are left for ",
                                      NameGroups(report.short_groups),
                                      ". Add servers with empty disks."));
   }

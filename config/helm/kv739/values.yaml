@@ -14,6 +14,8 @@ forceRevision: 0
 
 # Permanent, and ignored by a cluster that exists.
 hashTags: true
+# Copies of each key: 3 or 5. A cluster that exists ignores it; use `kv739 group size`.
+groupSize: 5
 # Permanent: it is part of each server's name.
 clusterDomain: cluster.local
 

@@ -37,7 +37,8 @@ class Callback final : public server::ReplySink {
 
 }  // namespace
 
-LargeCluster::LargeCluster(int servers) {
+LargeCluster::LargeCluster(int servers, uint32_t group_size) {
+  file_.group_size = group_size;
   for (int n = 0; n < servers; ++n) file_.servers.push_back(LineOf(n));
   newest_ = first_ =
       std::make_shared<const kv::ClusterMap>(kv::InitialClusterMap(file_));
@@ -61,7 +62,7 @@ void LargeCluster::Launch(size_t number, SimDirectory directory,
   server::StartOptions options{.cluster = file_, .listen = line.address};
   options.new_cluster = new_cluster;
   options.join = number >= file_.servers.size();
-  if (options.join) options.cluster.servers.resize(kv::kFullGroup);
+  if (options.join) options.cluster.servers.resize(options.cluster.group_size);
   by_host_[line.address.host] = number;
   servers_[number] = std::make_unique<Server>(this, line, std::move(directory));
   servers_[number]->Start(std::move(options));

@@ -35,7 +35,8 @@ class LargeCluster {
 
   // Starts the servers of a cluster file, which are numbered in its order. The
   // voucher is server 0.
-  explicit LargeCluster(int servers);
+  explicit LargeCluster(int servers,
+                        uint32_t group_size = kv::kDefaultGroupSize);
   ~LargeCluster();
 
   // Ends the server's process.

@@ -102,7 +102,7 @@ void Grow(int servers) {
       balanced = kv::PlanSlots(*map).empty();
       longest_plan = std::max(longest_plan, CpuSeconds() - start);
     }
-    return balanced && map->groups.size() == servers / kv::kFullGroup &&
+    return balanced && map->groups.size() == servers / map->group_size &&
            IsSettled(cluster) && cluster.ReadEverything() &&
            cluster.WriteEverywhere();
   });

@@ -92,7 +92,7 @@ kv739_tests(server_tests
     membership/removal_plan_test.cc membership/zones_test.cc membership/hosts_test.cc
     membership/load_reports_test.cc membership/peer_levels_test.cc membership/peer_watch_test.cc
     membership/neighbors_test.cc base/released_bytes_test.cc
-    membership/server_health_test.cc
+    membership/server_health_test.cc membership/group_size_test.cc
     membership/directory_client_test.cc metrics/metrics_page_test.cc metrics/condition_test.cc
   SUPPORT base/load_sample_test.cc base/outer_logging_test.cc
   OPTIMIZED membership/group_keeper_model_test.cc membership/leader_balance_test.cc

@@ -36,7 +36,7 @@ containers:
     args:
       - --discover=$(PEERS)
       # This many pods, counted from 0, create the cluster. Further ones join it.
-      - --expect={{ min .Values.replicas 5 }}
+      - --expect={{ min .Values.replicas (.Values.groupSize | default 5) }}
       - --listen=$(POD_NAME).$(PEERS):50051
       - --data=/var/lib/kv739/data
       - --settings=/etc/kv739/settings/kv739d.yaml

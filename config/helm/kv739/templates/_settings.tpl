@@ -35,6 +35,9 @@ spaces. They are left out for an image that does not know them.
 cluster.conf: |
   # Permanent: a cluster that exists keeps the value that it was created with.
   hash_tags={{ ternary "on" "off" .Values.hashTags }}
+  {{- if eq (int .Values.groupSize) 3 }}
+  group_size=3
+  {{- end }}
 kv739d.yaml: |
   # Settings for all pods. config/kv739d.yaml documents them.
   tls.mode: require

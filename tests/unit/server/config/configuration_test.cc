@@ -438,6 +438,28 @@ TEST_F(ConfigurationTest, NoClusterBecomesASingleServerByMistake) {
               HasSubstr("auto needs a list of servers"));
 }
 
+TEST_F(ConfigurationTest, OnlyItsOwnFlagChoosesTheGroupSize) {
+  const auto with = [&](std::vector<std::string> flags) {
+    flags.insert(flags.end(), {"--id", "1", "--peers", "a:1,b:1,c:1,d:1,e:1"});
+    return Load(flags);
+  };
+  const Configuration minimum = with({"--replication-factor", "3"}).value();
+  EXPECT_EQ(minimum.cluster->group_size, 5u);
+  EXPECT_THAT(minimum.notices, ::testing::Contains(HasSubstr("--group-size")));
+  const Configuration three =
+      with({"--group-size", "3", "--replication-factor", "3"}).value();
+  EXPECT_EQ(three.cluster->group_size, 3u);
+  EXPECT_TRUE(three.notices.empty());
+  EXPECT_FALSE(with({"--group-size", "3", "--replication-factor", "5"}).ok());
+  EXPECT_FALSE(with({"--group-size", "4"}).ok());
+  EXPECT_EQ(Load({"--discover", "db", "--listen", "a:1", "--group-size", "3"})
+                .value()
+                .cluster->group_size,
+            3u);
+  EXPECT_THAT(ErrorOf({"--single", "--group-size", "3"}),
+              HasSubstr("needs --peers or --discover"));
+}
+
 TEST_F(ConfigurationTest, NumbersThatThisClusterCannotHaveAreRefused) {
   std::vector<std::string> line = {"--id", "1", "--peers", kPeersOfThree};
   const auto with = [&](const char* flag, const char* value) {

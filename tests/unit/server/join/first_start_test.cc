@@ -206,6 +206,8 @@ TEST_F(FirstStartTest, FilesThatContradictEachOtherAreNamedWithWhatTheySay) {
                     Not(HasSubstr("waiting for"))));
   EXPECT_THAT(reason(kFive, absl::StrCat("groups_per_five=3\n", kFive)),
               HasSubstr("groups_per_five is 3 there and 1 here"));
+  EXPECT_THAT(reason(kFive, absl::StrCat("group_size=3\n", kFive)),
+              HasSubstr("group_size is 3 there and 5 here"));
   EXPECT_THAT(reason(kFive, absl::StrCat("hash_tags=on\n", kFive)),
               HasSubstr("hash_tags is on there and off here"));
   const std::string more = "h:6\nh:7\nh:8\nh:9\nh:10\n";

@@ -165,6 +165,7 @@ HostStats FullStats() {
   stats.proposals_per_turn.Observe(3);
   stats.inbox_events = 8;
   stats.map_epoch = 42;
+  stats.group_size = 3;
   return stats;
 }
 
@@ -273,6 +274,7 @@ TEST(Metrics, TellEverythingUnderItsName) {
   expect(R"(kv739_elections_started_total{group="0"})", 3);
   expect(R"(kv739_elections_won_total{group="0"})", 2);
   expect("kv739_map_epoch", 42);
+  expect("kv739_cluster_group_size", 3);
   expect("kv739_groups_at_zone_risk", 2);
   expect(R"(kv739_groups_at_host_risk{host="h1"})", 3);
   expect("kv739_inbox_events", 8);
