@@ -426,6 +426,16 @@ TEST_F(StatusTest, SpareServers) {
   EXPECT_EQ(StatusJson(kOk)["servers"][5]["spare"], true);
 }
 
+TEST_F(StatusTest, SparesAreExplained) {
+  Start(std::vector<Kind>(9, kUp));
+  const json status = StatusJson(kOk);
+  EXPECT_EQ(status["group_size"], 5);
+  EXPECT_THAT(status["notices"].dump(),
+              HasSubstr("4 spares can replace failed voters; 1 more server "
+                        "would form another group, or group_size=3 (`kv739 "
+                        "group size 3`) would make 3 groups"));
+}
+
 TEST_F(StatusTest, ServerList) {
   Start({kUp, kDown, kUp});
   const Ran ran = Kv739({"server", "list"});
