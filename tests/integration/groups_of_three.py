@@ -57,9 +57,9 @@ class GroupsOfThree(fixture.Case):
 
         def write() -> list[str]:
             keys: list[str] = []
-            while not keys or not stop.wait(0.02):
+            while not keys or not stop.wait(0.1):
                 keys.append(f"key{len(keys)}")
-                self.cluster.kv739("--timeout", "60s", "put", keys[-1], "value")
+                self.cluster.kv739("--timeout", "60000", "put", keys[-1], "value")
             return keys
         with concurrent.futures.ThreadPoolExecutor() as pool:
             written = pool.submit(write)
