@@ -75,6 +75,8 @@ constexpr RareEvent kRareEvents[] = {
     {"moves under heavy writes", &Result::heavy_moves},
     {"removals", &Result::removals},
     {"removals undone", &Result::removals_undone},
+    {"groups shrunk", &Result::shrunk},
+    {"groups grown", &Result::grown},
     {"leaders of group 0 deposed", &Result::deposed},
     {"zones lost", &Result::zone_losses},
     {"calls of clones rejected", &Result::copies_rejected},

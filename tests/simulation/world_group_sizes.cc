@@ -27,11 +27,14 @@ void GroupSizes::Act() {
       [this] { ResizeNextGroups(); });
 }
 
+// A smaller group might not survive corruption that nobody has noticed yet.
+bool GroupSizes::MayResize() const {
+  return std::ranges::none_of(
+      world_->servers(), [](const auto& server) { return server->suspect(); });
+}
+
 void GroupSizes::ResizeNextGroups() {
-  // A smaller group might not survive corruption that nobody has noticed yet.
-  for (const auto& server : world_->servers()) {
-    if (server->suspect()) return;
-  }
+  if (!MayResize()) return;
   RequestChanges(
       world_,
       [this](const kv::ClusterMap& map,
@@ -53,6 +56,7 @@ std::string GroupSizes::Unfinished(const kv::ClusterMap& map) {
   for (const kv::GroupInfo& group : map.groups) {
     if (std::max(group.members.size(), group.target.size()) <= map.group_size)
       continue;
+    if (requested_ && !MayResize()) break;
     if (requested_) ResizeNextGroups();
     return absl::StrCat("group ", group.id.value(), " has more than ",
                         map.group_size, " voters");

@@ -24,6 +24,7 @@ class GroupSizes {
   std::string Unfinished(const kv::ClusterMap& map);
 
  private:
+  bool MayResize() const;
   void ResizeNextGroups();
 
   World* const world_;

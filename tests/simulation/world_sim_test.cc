@@ -104,6 +104,7 @@ TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {
     for (const Fault fault : {Fault::kResizes, Fault::kMoves, Fault::kKill}) {
       options.with.set(static_cast<size_t>(fault));
     }
+    options.with.set(static_cast<size_t>(Fault::kGroupsOfThree), seed % 2 == 0);
     const Result result = Run(options);
     all.shrunk += result.shrunk;
     all.grown += result.grown;

@@ -142,7 +142,7 @@ TEST_F(GroupSize, ThreeServersThatJoinFormAGroup) {
   Begin(kThree, 3);
   Join();
   Join();
-  EXPECT_THAT(Sizes(), ElementsAre(3));
+  ASSERT_THAT(Sizes(), ElementsAre(3));
   EXPECT_THAT(PlanGroup(map_, {}, AllAreThere).status().message(),
               HasSubstr("a group needs 3"));
   Join();
