@@ -104,8 +104,10 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"limited-link", 12, 6'000},
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
-    {"sick-server", 0, 0},  // in most worlds that would be calm
-    {"cold-keys", 0, 0},    // in half of the others
+    {"sick-server", 0, 0},      // in most worlds that would be calm
+    {"cold-keys", 0, 0},        // in half of the others
+    {"groups-of-three", 0, 0},  // see DrawGroupSizes()
+    {"resizes", 0, 4'000},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -124,6 +126,7 @@ constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr uint64_t kHealthStream = 0x4ea174;
 constexpr uint64_t kSicknessStream = 0x51c4;
 constexpr uint64_t kColdStream = 0xc01d;
+constexpr uint64_t kGroupSizeStream = 0x3035;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -374,8 +377,28 @@ void DrawZones(sim::SimRandom* random, Profile* p) {
   }
 }
 
+// Worlds that were asked for another kind keep their shape.
+void DrawGroupSizes(const Options& options, Profile* p) {
+  sim::SimRandom random(sim::SimRandom(options.seed + kGroupSizeStream).Next());
+  for (const Fault kind : {Fault::kGroupsOfThree, Fault::kResizes}) {
+    const auto i = static_cast<size_t>(kind);
+    const bool drawn = random.Chance(1, 3) && !options.without[i] &&
+                       options.with.none() && p->servers + p->later >= 6;
+    p->faults[i] = drawn || options.with[i];
+    if (options.with[i] && p->servers + p->later < 6) p->servers = 7;
+  }
+  if (p->old_server >= 0) Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
+  // These count on the servers that each group has.
+  for (const Fault other :
+       {Fault::kPoorMajority, Fault::kOldCopy, Fault::kLostServers,
+        Fault::kSmallDisks, Fault::kTightDisks, Fault::kHeavyWrites}) {
+    if (p->has(other)) Drop({Fault::kResizes}, p);
+  }
+}
+
 void DrawSmallDisks(sim::SimRandom* random, Profile* p) {
-  const int first_spare = p->servers / 5 * 5;
+  const auto size = static_cast<int>(p->first_group_size());
+  const int first_spare = p->servers / size * size;
   for (int i = first_spare; i < p->servers + p->later; ++i) {
     if (i > first_spare && random->Chance(2, 3)) continue;
     p->small_disks[i] = random->Between(20, 700) << 20;
@@ -463,9 +486,11 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
   sim::SimRandom cold(sim::SimRandom(options.seed + kColdStream).Next());
+  sim::SimRandom unused(0);  // for the kinds of DrawGroupSizes()
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kColdKeys)     ? cold
+        i > static_cast<size_t>(Fault::kColdKeys)      ? unused
+        : i == static_cast<size_t>(Fault::kColdKeys)   ? cold
         : i == static_cast<size_t>(Fault::kSickServer) ? sickness
         : i > static_cast<size_t>(Fault::kQueues)      ? health
         : i > static_cast<size_t>(Fault::kRanges)      ? workloads
@@ -584,6 +609,7 @@ Profile DrawProfile(const Options& options) {
     p.groups_per_five = std::min(p.groups_per_five, 2);
   }
   if (p.has(Fault::kZones)) DrawZones(&zones, &p);
+  DrawGroupSizes(options, &p);
   if (p.has(Fault::kSmallDisks)) DrawSmallDisks(&growth, &p);
   if (p.has(Fault::kHeavyWrites)) {
     p.move_page_bytes = 1;
