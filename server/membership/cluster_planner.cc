@@ -126,6 +126,13 @@ void ClusterPlanner::Remember(const View& view) {
   }
   std::erase_if(plan_,
                 [](const kv::SlotSet& set) { return set.slots.empty(); });
+  const bool forming = absl::c_any_of(map.groups, [](const auto& group) {
+    return group.state == kv::GroupState::kForming;
+  });
+  asked_ |=
+      forming && map.NextGroup() != next_group_ && proposed_ != next_group_;
+  asked_ &= forming || !plan_.empty();
+  next_group_ = map.NextGroup();
 }
 
 bool ClusterPlanner::IsLost(raft::GroupId group) const {
@@ -306,6 +313,7 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
   }
   std::vector<raft::NodeId> target = ChooseNewGroup(map, std::move(open));
   const raft::NodeId seed = target.front();
+  proposed_ = map.NextGroup();
   return kv::FormGroup{map.NextGroup(), seed, std::move(target), std::nullopt};
 }
 
@@ -382,16 +390,17 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
   const uint64_t calm = KV739_PLANTED(H8_election_begins_waits_again)
                             ? view.now - elected_at_
                             : view.waits.SameServers();
-  // Groups that are to go come first, and an operator is waiting for them.
-  const bool drains = IsDraining(view.map, plan_.front().from);
-  if (!drains && calm < options_.calm_ticks) {
+  // Groups that are to go come first. An operator is waiting for them, and for
+  // a group that was added by hand.
+  const bool awaited = asked_ || IsDraining(view.map, plan_.front().from);
+  if (!awaited && calm < options_.calm_ticks) {
     Say(PlannerState::kCalming,
         absl::StrCat(all,
                      " to move; servers were added or removed, so balancing ",
                      "starts in ", Left(calm, options_.calm_ticks)));
     return std::nullopt;
   }
-  if (!drains && inherits_ && view.waits.Uptime() < options_.report_ticks) {
+  if (!awaited && inherits_ && view.waits.Uptime() < options_.report_ticks) {
     Say(PlannerState::kCalming,
         absl::StrCat(all, " to move; waiting for the servers' load reports"));
     return std::nullopt;

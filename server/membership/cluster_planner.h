@@ -26,7 +26,7 @@
 //   a server that is short of disk space      | its groups give slots away
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
 //                                             | calm_ticks after servers have
-//                                             | joined or were removed
+//                                             | changed, unless `asked_`
 //   some groups hold much more than others    | large slots of the fullest go
 //   (kv::PlanSizes)                           | to the emptiest one, even_ticks
 //                                             | after the move before
@@ -203,6 +203,9 @@ class ClusterPlanner {
   bool inherits_ = false;  // not all have told of their work in this term
   std::string alone_;      // of a slot that no move can help
   std::vector<kv::SlotSet> plan_;
+  raft::GroupId next_group_;               // of the map that was looked at last
+  std::optional<raft::GroupId> proposed_;  // by Form()
+  bool asked_ = false;  // the plan fills a group that an operator has added
   // What was sent last, for which map and when.
   uint64_t sent_epoch_ = 0;
   uint64_t sent_at_ = 0;

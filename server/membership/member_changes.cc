@@ -84,6 +84,15 @@ absl::StatusOr<PlannedMoves> PlanMoves(const kv::ClusterMap& map,
     plan.change.slots.push_back(static_cast<kv::Slot>(slot));
   }
   std::sort(plan.change.slots.begin(), plan.change.slots.end());
+  // Balancing may already have begun to fill a new group.
+  for (const kv::SlotMove& move : map.moves) {
+    if (move.to != to || move.cancelled) continue;
+    const auto moves = [&](kv::Slot slot) {
+      return std::ranges::binary_search(move.slots, slot);
+    };
+    if (std::erase_if(plan.change.slots, moves) > 0)
+      plan.ids.push_back(move.id);
+  }
   const auto after = kv::ApplyDirectoryChange(&map, plan.change);
   if (!after.ok()) return after.status();
   for (const kv::SlotMove& move : after->moves) {

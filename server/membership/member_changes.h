@@ -44,7 +44,7 @@ absl::StatusOr<kv::SetTarget> PlanMembers(
 
 struct PlannedMoves {
   kv::StartMove change;
-  std::vector<uint64_t> ids;  // that the moves get, if it is made
+  std::vector<uint64_t> ids;  // of the slots' moves, open or new
 };
 // The slots in any order. INVALID_ARGUMENT for none, an unknown one or one that
 // is there twice; FAILED_PRECONDITION, naming the group, when one that gives or

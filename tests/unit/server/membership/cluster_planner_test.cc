@@ -16,6 +16,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/ring.h"
+#include "server/membership/group_changes.h"
 #include "server/membership/room_reports.h"
 #include "tests/support/sanitizer.h"
 
@@ -177,6 +178,33 @@ TEST(ClusterPlannerTest, FiveSparesFormAGroupAndItGetsItsShare) {
   EXPECT_NEAR(world.Held(0), 2048, 102);
   EXPECT_EQ(world.status().state, PlannerState::kBalanced);
   EXPECT_EQ(world.status().text, "");
+}
+
+TEST(ClusterPlannerTest, AnOperatorsGroupGetsItsSlotsAtOnceUnlessPaused) {
+  for (const Balancing balancing : {Balancing::kOn, Balancing::kPaused}) {
+    PlannerWorld world(5);
+    world.map.balancing = balancing;
+    EXPECT_FALSE(world.Wait(1));
+    world.Join(100, 10);
+    ASSERT_TRUE(
+        world.Do(*PlanGroup(world.map, {}, [](NodeId) { return true; })).ok());
+    EXPECT_FALSE(world.Wait(2));
+    world.Settle();
+    while (world.Wait(2)) world.EndMoves();
+    EXPECT_NEAR(world.Held(1), balancing == Balancing::kOn ? 2048 : 0, 102);
+  }
+}
+
+TEST(ClusterPlannerTest, AnAutomaticGroupWaitsWhileServersStillJoin) {
+  PlannerWorld world(5);
+  world.Join(100, 5);
+  EXPECT_FALSE(world.Wait(kCalm / 2));
+  world.Join(105, 1);
+  ASSERT_NE(As<kv::FormGroup>(world.Wait(kCalm)), nullptr);
+  EXPECT_FALSE(world.Wait(2));
+  world.Settle();
+  EXPECT_FALSE(world.Wait(kCalm / 4));
+  EXPECT_NE(As<kv::StartMove>(world.Wait(kCalm / 2)), nullptr);
 }
 
 TEST(ClusterPlannerTest, SparesAreKeptForWhoIsAwayAndForWhoWantsThem) {

@@ -192,6 +192,22 @@ TEST_F(MemberPlans, UnknownServersAndRepetitions) {
   EXPECT_TRUE(Remove(map, "h:1")->targets.empty());
 }
 
+TEST_F(MemberPlans, SlotsThatAlreadyMoveToTheGroupAreFollowed) {
+  kv::ClusterMap map = MapOf({5, 5, 5}, 0);
+  map.feature_level = 1;
+  map.slots.assign(kv::kSlotCount, raft::GroupId(0));
+  map =
+      *kv::ApplyDirectoryChange(&map, kv::StartMove{{7, 8}, raft::GroupId(1)});
+  const auto plan = [&](uint64_t to) {
+    return PlanMoves(map, {8, 9}, raft::GroupId(to),
+                     [](raft::NodeId) { return true; });
+  };
+  ASSERT_TRUE(plan(1).ok()) << plan(1).status();
+  EXPECT_THAT(plan(1)->ids, ::testing::ElementsAre(1, 2));
+  EXPECT_THAT(plan(1)->change.slots, ::testing::ElementsAre(9));
+  EXPECT_TRUE(absl::IsAborted(plan(2).status()));
+}
+
 TEST_F(MemberPlans, MembersAsTheOperatorWantsThem) {
   const kv::ClusterMap map = MapOf({5, 3}, 2);
   const auto change = Set(map, 0, {"h:9", "h:3", "h:1"}, {});
