@@ -36,7 +36,7 @@ absl::Duration TimeFor(const grpc::ServerContext& context) {
   constexpr absl::Duration kWay = absl::Milliseconds(50);
   const absl::Duration left =
       absl::FromChrono(context.deadline()) - absl::Now();
-  return std::clamp(left * 0.8 - kWay, kWay, absl::Hours(1));
+  return std::clamp(left * 0.8 - kWay, kWay, absl::Hours(24));
 }
 
 // Ends the call when the last group has been compared.

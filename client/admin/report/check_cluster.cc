@@ -71,11 +71,17 @@ void CheckOnce(ClusterClient* client, const ClusterAnswers& answers,
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
                                        absl::Duration timeout,
-                                       const std::string* requester) {
-  const absl::Time end = SteadyNow() + timeout;
+                                       const std::string* requester,
+                                       absl::Duration per_gib) {
+  absl::Time end = SteadyNow() + timeout;
   const absl::Duration per_server = std::min(kPerServer, timeout / 4);
   ClusterAnswers answers = client->Ask(per_server);
   ClusterView cluster = BuildView(answers, client->file());
+  uint64_t bytes = 0;
+  for (const ServerAnswer& server : answers.servers) {
+    bytes = std::max(bytes, server.response.resources().data_bytes());
+  }
+  end += per_gib * static_cast<int64_t>(bytes >> 30);
   if (cluster.groups.empty()) {
     return absl::UnavailableError(cluster.problems.empty()
                                       ? "no server returned the cluster map"

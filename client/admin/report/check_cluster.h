@@ -13,15 +13,16 @@
 
 namespace kv739::admin {
 
-// Blocks for `timeout` at most. Of one group, or of all; a group that could not
-// be compared says why. A group is checked again if its leader changes.
-// `requester`: the caller on whose behalf a server asks.
+// Blocks for `timeout`, and `per_gib` more for each GiB of the fullest server.
+// Of one group, or of all; a group that could not be compared says why, or is
+// checked again if its leader changes. `requester`: for whom a server asks.
 //   UNAVAILABLE  no server knows the cluster map
 //   NOT_FOUND    there is no such group; names those that there are
 absl::StatusOr<CheckView> CheckCluster(ClusterClient* client,
                                        std::optional<uint64_t> group,
                                        absl::Duration timeout,
-                                       const std::string* requester = nullptr);
+                                       const std::string* requester = nullptr,
+                                       absl::Duration per_gib = {});
 
 }  // namespace kv739::admin
 

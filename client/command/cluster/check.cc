@@ -14,7 +14,7 @@ namespace {
 using admin::CheckedGroupView;
 using admin::CheckView;
 
-// Each replica reads all that it has.
+// Each replica reads all that it has: so long, and as long again for each GiB.
 constexpr absl::Duration kCheck = absl::Minutes(1);
 
 std::string CheckText(const CheckView& view, bool use_color) {
@@ -59,8 +59,9 @@ std::string CheckText(const CheckView& view, bool use_color) {
 int Check(Context& context, std::optional<uint64_t> group) {
   absl::StatusOr<ClusterClient*> client = context.Cluster();
   if (!client.ok()) return context.FailUsage(client.status());
-  const absl::StatusOr<CheckView> view =
-      CheckCluster(*client, group, context.Timeout(kCheck));
+  const absl::StatusOr<CheckView> view = CheckCluster(
+      *client, group, context.Timeout(kCheck), nullptr,
+      context.options.timeout_ms > 0 ? absl::ZeroDuration() : kCheck);
   if (!view.ok()) {
     const std::string why(view.status().message());
     if (absl::IsNotFound(view.status())) return context.Fail(kUsage, why);

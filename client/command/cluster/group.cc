@@ -25,12 +25,14 @@ using Json = nlohmann::ordered_json;
 // does not want to wait; then it goes on without us.
 bool AwaitMap(const Context& context, ClusterClient* client,
               const std::function<bool(const ClusterView&)>& done) {
-  uint64_t epoch = 0;
+  std::pair<uint64_t, uint64_t> seen;  // an epoch, and the bytes moved in it
   return Await(context, [&] {
     const ClusterView view = FetchView(client);
     if (view.epoch > 0 && done(view)) return Poll::kDone;
-    if (view.epoch <= epoch) return Poll::kWaiting;
-    epoch = view.epoch;
+    std::pair<uint64_t, uint64_t> now(view.epoch, 0);
+    for (const MoveView& move : view.moves) now.second += move.bytes;
+    if (now <= seen) return Poll::kWaiting;
+    seen = now;
     return Poll::kProgress;
   });
 }

@@ -41,6 +41,7 @@ struct FakeCluster::Server final : v1::Cluster::CallbackService,
   v1::GetMapResponse* map = nullptr;
   const v1::CheckResponse* check = nullptr;
   std::atomic<int>* failing_checks = nullptr;
+  std::atomic<int64_t> check_seconds = 0;
   std::unique_ptr<grpc::Server> rpc;
 
   // Ends when the caller has gone.
@@ -162,6 +163,9 @@ struct FakeCluster::Server final : v1::Cluster::CallbackService,
   grpc::ServerUnaryReactor* Check(grpc::CallbackServerContext* context,
                                   const v1::CheckRequest* request,
                                   v1::CheckResponse* answer) override {
+    check_seconds = std::chrono::round<std::chrono::seconds>(
+                        context->deadline() - std::chrono::system_clock::now())
+                        .count();
     if (failing_checks->fetch_sub(1) > 0) {
       return Answer(context, {grpc::StatusCode::UNAVAILABLE, "stepped down"});
     }
@@ -221,6 +225,10 @@ FakeCluster::FakeCluster(const std::vector<Kind>& kinds) {
 }
 
 FakeCluster::~FakeCluster() = default;
+
+int64_t FakeCluster::check_seconds(size_t server) const {
+  return servers_[server]->check_seconds;
+}
 
 void FakeCluster::Describe() {
   const size_t size = servers_.size() < 5 ? 3 : 5;

@@ -38,6 +38,8 @@ class FakeCluster {
   v1::GetMapResponse* map() { return &map_; }
   // The answer to Check, of the groups that are asked for.
   v1::CheckResponse* check() { return &check_; }
+  // How long the caller of its last Check was going to wait.
+  int64_t check_seconds(size_t server) const;
   // The next calls of Check fail, as after a change of leader.
   void FailChecks(int calls) { failing_checks_ = calls; }
   // SetMembers: the first server is the directory's leader, the others name

@@ -342,6 +342,15 @@ TEST_F(MemberTest, CheckComparesWhatTheLeadersSay) {
   EXPECT_EQ(Kv739({"check", "all"}).exit, kUsage);
 }
 
+TEST_F(MemberTest, CheckWaitsLongerForMoreData) {
+  Start(std::vector<Kind>(5, kUp));
+  cluster_->status(2)->mutable_resources()->set_data_bytes(uint64_t{30} << 30);
+  Kv739({"check"});
+  EXPECT_NEAR(cluster_->check_seconds(0), 31 * 60, 30);
+  Kv739({"check", "--timeout", "20000"});
+  EXPECT_LE(cluster_->check_seconds(0), 21);
+}
+
 TEST_F(MemberTest, AGroupThatNobodyComparedIsAFinding) {
   Start({kUp, kUp, kUp});
   EXPECT_EQ(Json({"check"}, kDegraded)["groups"][0]["problem"],
