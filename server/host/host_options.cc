@@ -6,6 +6,7 @@
 #include <cstdint>
 
 #include "server/log/logging.h"
+#include "server/os/usable_memory.h"
 
 namespace kv739::server {
 namespace {
@@ -93,6 +94,7 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
       static_cast<uint32_t>(settings.max_pending_proposals);
   options.snapshot.entries = settings.snapshot_entries;
   options.snapshot.log_bytes = settings.snapshot_log_bytes;
+  options.snapshot.held_index_bytes = UsableMemory().bytes / 16;
   options.snapshot.interval_s = settings.snapshot_interval_s;
   options.snapshot.trailing_entries = settings.snapshot_trailing_entries;
   return options;

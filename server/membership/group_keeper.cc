@@ -148,7 +148,9 @@ KeeperAction GroupKeeper::Decide(const View& view) {
   }
   std::erase_if(given_up_,
                 [&](const auto& entry) { return entry.second <= view.now; });
-  watch_.Look(core, view.snapshots, view.now);
+  constexpr uint64_t kSlowCopyBytesPerMs = 32 << 10;
+  watch_.Look(core, view.snapshots, view.now,
+              view.other_bytes / kSlowCopyBytesPerMs / options_.tick_ms);
   if (core.changing) {
     // Whoever may be missing for it.
     const auto away =

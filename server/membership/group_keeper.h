@@ -147,6 +147,7 @@ class GroupKeeper {
     absl::Span<const SentSnapshot> snapshots = {};  // to members of the group
     // Whether a replica of the group fits on a spare's disk; none: it does.
     std::function<bool(raft::NodeId)> has_space = {};
+    uint64_t other_bytes = 0;  // of replicas that a learner may fetch first
   };
 
   explicit GroupKeeper(const KeeperOptions& options)

@@ -27,9 +27,10 @@ const LearnerWatch::Learner* LearnerWatch::Find(raft::NodeId node) const {
 }
 
 void LearnerWatch::Look(const raft::CoreStatus& core,
-                        absl::Span<const SentSnapshot> snapshots,
-                        uint64_t now) {
+                        absl::Span<const SentSnapshot> snapshots, uint64_t now,
+                        uint64_t queue_ticks) {
   now_ = now;
+  queue_ticks_ = queue_ticks;
   std::erase_if(learners_, [&](const Learner& learner) {
     return !core.configuration.IsLearner(learner.node);
   });
@@ -84,7 +85,8 @@ bool LearnerWatch::Stuck(const raft::CoreStatus& core,
   if (peer->silent_ticks >= options_.patience_ticks) return true;
   const Learner* known = Find(node);
   return known != nullptr && !CaughtUp(core, node) &&
-         now_ - known->moved >= kTurnFactor * options_.patience_ticks;
+         now_ - known->moved >=
+             kTurnFactor * options_.patience_ticks + queue_ticks_;
 }
 
 }  // namespace kv739::server

@@ -35,9 +35,10 @@ class LearnerWatch {
 
   explicit LearnerWatch(const Options& options) : options_(options) {}
 
-  // Every few ticks of one leader's term.
+  // Every few ticks of one term. `queue_ticks`: for other groups' snapshots.
   void Look(const raft::CoreStatus& core,
-            absl::Span<const SentSnapshot> snapshots, uint64_t now);
+            absl::Span<const SentSnapshot> snapshots, uint64_t now,
+            uint64_t queue_ticks = 0);
   // Another term began: what is known is of another leader.
   void Clear() { learners_.clear(); }
 
@@ -60,6 +61,7 @@ class LearnerWatch {
 
   Options options_;
   uint64_t now_ = 0;
+  uint64_t queue_ticks_ = 0;
   std::vector<Learner> learners_;
 };
 

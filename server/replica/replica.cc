@@ -167,7 +167,8 @@ void Replica::Step(raft::NodeId from, raft::Message message) {
   // The leader sends them again, and slows down if a majority is so far behind.
   if (append != nullptr &&
       (behind_ticks_ >= kBehindTicks ||
-       (apply_stalled_ &&
+       ((apply_stalled_ || snapshots_->applying_stopped()) &&
+        !unapplied_.empty() &&
         unapplied_bytes_ > options_.raft.max_uncommitted_bytes) ||
        !HoldLogSpace(append->entries))) {
     return;

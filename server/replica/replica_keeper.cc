@@ -48,12 +48,15 @@ void Replica::Keep(const kv::ClusterMap& map,
         peer.silent_ticks, directory->waits().Unreachable(peer.id));
   }
   std::vector<SentSnapshot> sent;
+  uint64_t other_bytes = 0;
   if (!core.configuration.learners.empty()) {
     ReplicaStats stats;
     snapshots_->AddStats(&stats);
     for (const SnapshotTransferStats& transfer : stats.sending) {
       sent.push_back({transfer.peer, transfer.bytes});
     }
+    ClusterSpace::Server own = directory->rooms().ServerOf(options_.self);
+    other_bytes = std::max<int64_t>(0, own.disk.data - own.replicas[group_]);
   }
   const KeeperStatus before = keeper_.status();
   std::optional<SpaceBudget> budget;  // rarely needed
@@ -61,9 +64,9 @@ void Replica::Keep(const kv::ClusterMap& map,
     if (!budget) budget.emplace(map, directory->rooms().Space(map));
     return budget->ReplicaFits(group_, spare);
   };
-  KeeperAction action =
-      keeper_.Decide({options_.self, core, *group, spares, now_ticks,
-                      map.groups, map.nodes, sent, std::cref(has_space)});
+  KeeperAction action = keeper_.Decide({options_.self, core, *group, spares,
+                                        now_ticks, map.groups, map.nodes, sent,
+                                        std::cref(has_space), other_bytes});
   const KeeperStatus& status = keeper_.status();
   if (!status.SaysTheSameAs(before)) {
     LogInfo(EventType::kMembership, group_, ": members: ",
@@ -144,7 +147,7 @@ LeaderBalance::Group Replica::BalanceView() const {
   const KeeperState members = keeper_.status().state;
   const bool calm =
       core_->IsLeader() && !core.transferring && !core.changing && core.fit &&
-      !transfer_done_ &&
+      !transfer_done_ && !snapshots_->held_log().in_use() &&
       (members == KeeperState::kSettled || members == KeeperState::kNoSpare);
   if (!calm) return view;
   for (const raft::PeerProgress& peer : core.peers) {

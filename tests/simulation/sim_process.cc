@@ -8,6 +8,7 @@
 #include "server/replica/replica_store.h"
 #include "tests/simulation/sim_frames.h"
 #include "tests/simulation/world_applications.h"
+#include "tests/simulation/world_catch_up.h"
 #include "tests/simulation/world_growth.h"
 #include "tests/simulation/world_tight_disks.h"
 #include "tests/simulation/world_workload.h"
@@ -311,6 +312,11 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.snapshot.trailing_entries = p.trailing_entries;
   options.snapshot.min_gap_ms = p.has(Fault::kSnapshots) ? 100 : 2'000;
   if (space().limited()) options.snapshot.log_bytes = kTightReserveBytes / 16;
+  if (p.has(Fault::kCatchUp)) {
+    options.snapshot.log_bytes = kCatchUpLogBytes;
+    options.raft.max_append_bytes = kCatchUpWindowBytes / 4;
+    options.raft.max_inflight_bytes = kCatchUpWindowBytes;
+  }
   if (p.leases) {
     options.raft.lease_nanos =
         raft::LeaseNanos(options.raft.election_timeout_ticks, kTickNanos);

@@ -7,6 +7,7 @@
 #include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_applications.h"
+#include "tests/simulation/world_catch_up.h"
 
 namespace kv739::world {
 namespace {
@@ -135,8 +136,16 @@ void SnapshotStreams::SendNext(uint64_t number) {
         if (repeat) Receive(number, chunk);
         Receive(number, std::move(chunk));
         if (Find(number) == nullptr) return;
-        Hop(number, true, 0, [this, number] { SendNext(number); });
+        AskForNext(number);
       });
+}
+
+void SnapshotStreams::AskForNext(uint64_t number) {
+  auto ask = [this, number] {
+    Hop(number, true, 0, [this, number] { SendNext(number); });
+  };
+  if (!world_->profile().has(Fault::kCatchUp)) return ask();
+  world_->servers()[Find(number)->to]->After(kCatchUpChunkNanos, ask);
 }
 
 void SnapshotStreams::Receive(uint64_t number, std::string chunk) {

@@ -46,6 +46,7 @@ class SnapshotStreams {
   void Begin(uint64_t number);  // at the sender
   void SendNext(uint64_t number);
   // At the receiver, in its process.
+  void AskForNext(uint64_t number);
   void Receive(uint64_t number, std::string chunk);
   void End(uint64_t number, absl::Status status, uint64_t delay);
   // Runs `task` at the other end, or the stream breaks.

@@ -13,6 +13,7 @@
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_backups.h"
+#include "tests/simulation/world_catch_up.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
 #include "tests/simulation/world_large_values.h"
@@ -136,7 +137,8 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
         std::pair(Fault::kLargeValues, &NewPressure),
         std::pair(Fault::kQueues, &NewQueueUsers),
-        std::pair(Fault::kTightDisks, &NewTightDisks)}) {
+        std::pair(Fault::kTightDisks, &NewTightDisks),
+        std::pair(Fault::kCatchUp, &NewCatchUp)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }
@@ -308,7 +310,8 @@ bool World::CanDoWithout(const SimServer& server) {
     const kv::NodeInfo* node =
         other->has_identity() ? map->FindNode(other->id()) : nullptr;
     if (other.get() == &server || other->gone() || node == nullptr ||
-        node->state != kv::NodeState::kActive) {
+        node->state != kv::NodeState::kActive ||
+        may_leave_.contains(node->id)) {
       continue;
     }
     spares += std::none_of(

@@ -17,6 +17,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -82,7 +83,8 @@ struct Result {
   uint64_t zone_losses_checked = 0;  // groups that had to serve during one
   uint64_t copies_rejected = 0;      // calls of cloned machines
   uint64_t backlogs = 0;             // heartbeat intervals of limited links
-  uint64_t sick_checks = 0;  // after the time to recover from a sick server
+  uint64_t sick_checks = 0;     // after the time to recover from a sick server
+  uint64_t slowed_writers = 0;  // so that a follower could catch up
   uint64_t obstacles_checked = 0;  // leaders that had to hand over
   // Of the applications.
   uint64_t answered = 0;
@@ -185,6 +187,8 @@ class World {
   bool CanLoseDisk(const SimServer& server, bool keeps_votes = false);
   // The server dies for good.
   void Bury(SimServer* server);
+  // The removal may take effect long after the operator got no answer.
+  void NoteRemoval(raft::NodeId server) { may_leave_.insert(server); }
   // In the end all members must have the key of Losses.
   void ExpectTheKey() { expects_key_ = true; }
   std::string DescribeReplicas();
@@ -228,6 +232,7 @@ class World {
   kv::ClusterFile file_;
   kv::ClusterMap first_map_;
   bool calm_ = false;
+  std::set<raft::NodeId> may_leave_;
   bool expects_key_ = false;
   std::unique_ptr<SimNet> net_;
   std::unique_ptr<SnapshotStreams> streams_;

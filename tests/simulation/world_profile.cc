@@ -105,6 +105,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
     {"sick-server", 0, 0},  // in most worlds that would be calm
+    {"catch-up", 0, 0},     // in some of the others
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -235,12 +236,11 @@ void ReconcileTightDisks(const Options& options, sim::SimRandom* random,
 }
 
 // It is the only fault of its world, unless another kind was requested.
-void ReconcileSickServer(const Options& options, Profile* p) {
-  auto alone =
-      decltype(p->faults)().set(static_cast<size_t>(Fault::kSickServer));
+void ReconcileAlone(Fault fault, const Options& options, Profile* p) {
+  auto alone = decltype(p->faults)().set(static_cast<size_t>(fault));
   if (options.earlier != nullptr || (options.with & ~alone).any())
-    Drop({Fault::kSickServer}, p);
-  if (p->has(Fault::kSickServer)) p->faults = alone;
+    Drop({fault}, p);
+  if (p->has(fault)) p->faults = alone;
 }
 
 // A minority may have hardly more than its reserve.
@@ -462,6 +462,11 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
+    // It draws no number, so that all other worlds stay what they were.
+    if (i == static_cast<size_t>(Fault::kCatchUp)) {
+      p.faults[i] = options.with[i];
+      continue;
+    }
     sim::SimRandom& source =
         i == static_cast<size_t>(Fault::kSickServer) ? sickness
         : i > static_cast<size_t>(Fault::kQueues)    ? health
@@ -481,7 +486,13 @@ Profile DrawProfile(const Options& options) {
   const auto sick = static_cast<size_t>(Fault::kSickServer);
   if (calm && !options.without[sick] && sickness.Chance(3, 4))
     p.faults.set(sick);
-  ReconcileSickServer(options, &p);
+  const auto catch_up = static_cast<size_t>(Fault::kCatchUp);
+  if (calm && !p.faults[sick] && !options.without[catch_up] &&
+      options.seed % 2 == 0) {
+    p.faults.set(catch_up);
+  }
+  ReconcileAlone(Fault::kSickServer, options, &p);
+  ReconcileAlone(Fault::kCatchUp, options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {
@@ -589,6 +600,11 @@ Profile DrawProfile(const Options& options) {
   DrawBackups(options, &backups, &p);
   DrawRanges(options, &ranges, &p);
   DrawWorkloads(options, &workloads, &p);
+  if (p.has(Fault::kCatchUp)) {
+    p.servers = p.servers < 5 ? 3 : 5;
+    p.groups_per_five = 1;
+    p.scans = false;
+  }
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   return p;
 }

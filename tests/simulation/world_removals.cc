@@ -15,6 +15,7 @@ void RequestRemoval(World* world, std::vector<raft::NodeId> servers,
                     std::function<void()> accepted) {
   uint64_t mask = 0;
   for (raft::NodeId id : servers) {
+    world->NoteRemoval(id);
     if (const SimServer* server = world->FindServer(id)) {
       mask |= uint64_t{1} << server->index();
     }

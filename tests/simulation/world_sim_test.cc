@@ -106,6 +106,23 @@ TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
   EXPECT_GT(checks, 0u);
 }
 
+TEST_F(WorldTest, AFollowerCatchesUpWithOneSnapshot) {
+  uint64_t slowed = 0;
+  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 6); ++seed) {
+    Options options{.seed = seed, .seconds = 60};
+    options.with.set(static_cast<size_t>(Fault::kCatchUp));
+    slowed += Run(options).slowed_writers;
+  }
+  EXPECT_GT(slowed, 0u);
+}
+
+// The removal of the only spare times out, and is committed after the faults.
+TEST_F(WorldTest, ASpareThatMayLeaveReplacesNoServer) {
+  Options options{.seed = 90516, .seconds = 60};
+  options.with.set(static_cast<size_t>(Fault::kTightDisks));
+  EXPECT_EQ(Run(options).buried, 0u);
+}
+
 // Its syncs outlast an election timeout, so it never leads for five seconds.
 TEST_F(WorldTest, BalancingLeavesOutAServerWhoseDiskStalled) {
   Options options{.seed = 10, .seconds = 40};

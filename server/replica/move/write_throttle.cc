@@ -1,17 +1,12 @@
 #include "server/replica/move/write_throttle.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "kv/slots/slot_page.h"
 
 namespace kv739::server {
 namespace {
-
-// Of the rate: the tokens that are kept, and the debt that is remembered.
-constexpr double kBurstSeconds = 0.05;
-constexpr double kMaxDebtSeconds = 1;
 
 // Null unless the group exports the move and still serves its slots.
 const kv::SlotExport* FindUnfenced(const kv::SlotTable* table, uint64_t move) {
@@ -20,33 +15,7 @@ const kv::SlotExport* FindUnfenced(const kv::SlotTable* table, uint64_t move) {
   return found == nullptr || found->fenced ? nullptr : found;
 }
 
-uint64_t RecordBytes(const Operation& write) {
-  return write.bytes() + kv::kSlotRecordOverhead;
-}
-
 }  // namespace
-
-void WriteThrottle::Move::Refill(uint64_t now) {
-  if (now <= refilled_at) return;
-  const auto rate = static_cast<double>(limit.bytes_per_second);
-  const double seconds = static_cast<double>(now - refilled_at) / 1e9;
-  tokens = std::clamp(tokens + rate * seconds, -rate * kMaxDebtSeconds,
-                      rate * kBurstSeconds);
-  refilled_at = now;
-}
-
-void WriteThrottle::Move::Charge(const Operation& write) {
-  const uint64_t least =
-      write.action == kv::Action::kAppend ? limit.append_bytes : 0;
-  tokens -= static_cast<double>(std::max(RecordBytes(write), least));
-}
-
-Operation WriteThrottle::Move::Pop() {
-  Operation write = std::move(queue.front().write);
-  queue.pop_front();
-  queued_bytes -= RecordBytes(write);
-  return write;
-}
 
 void WriteThrottle::Limit(const kv::SlotTable* table,
                           const PaceRequest& request, uint64_t now) {
@@ -62,8 +31,8 @@ void WriteThrottle::Limit(const kv::SlotTable* table,
     move = moves_.emplace(moves_.end());
     move->id = request.move;
   }
-  move->Refill(now);
   move->limit = request.limit;
+  move->paced.set_rate(static_cast<double>(request.limit.bytes_per_second));
   move->expires_at = now + kExpiryNanos;
 }
 
@@ -76,20 +45,11 @@ bool WriteThrottle::Delay(const kv::SlotTable* table, Operation* write,
     if (exported == nullptr || !absl::c_binary_search(exported->slots, slot)) {
       continue;
     }
-    move.Refill(now);
-    if (move.queue.empty() && move.tokens >= 0) {
-      move.Charge(*write);
-      return false;
-    }
-    move.slows_until = now + kMaxDelayNanos;
-    write->Enter(Phase::kMove, now);
-    if (move.queue.size() >= kMaxDelayedWrites ||
-        move.queued_bytes >= kMaxDelayedBytes) {
-      overflow_.push_back(std::move(*write));
-    } else {
-      move.queued_bytes += RecordBytes(*write);
-      move.queue.push_back({std::move(*write), now});
-    }
+    const uint64_t cost = std::max<uint64_t>(
+        write->bytes() + kv::kSlotRecordOverhead,
+        write->action == kv::Action::kAppend ? move.limit.append_bytes : 0);
+    if (!move.paced.Delay(write, cost, Phase::kMove, now)) return false;
+    move.slows_until = now + PacedWrites::kMaxDelayNanos;
     return true;
   }
   return false;
@@ -98,21 +58,10 @@ bool WriteThrottle::Delay(const kv::SlotTable* table, Operation* write,
 WriteThrottle::Released WriteThrottle::Release(const kv::SlotTable* table,
                                                uint64_t now) {
   Released released;
-  released.rejected.swap(overflow_);
   for (auto move = moves_.begin(); move != moves_.end();) {
     const bool ended =
         now >= move->expires_at || FindUnfenced(table, move->id) == nullptr;
-    move->Refill(now);
-    while (!move->queue.empty()) {
-      if (ended || move->tokens >= 0) {
-        move->Charge(move->queue.front().write);
-        released.admitted.push_back(move->Pop());
-      } else if (now >= move->queue.front().since + kMaxDelayNanos) {
-        released.rejected.push_back(move->Pop());
-      } else {
-        break;
-      }
-    }
+    move->paced.Release(ended, now, &released);
     move = ended ? moves_.erase(move) : move + 1;
   }
   return released;

@@ -137,7 +137,7 @@ void Compaction::Cut(uint64_t now, raft::Index held, const RoomReports& rooms,
   if (limit <= start) return;
   const raft::Index free = limit;
   const uint64_t most = context_->options->log_bytes;
-  if (held && bytes <= kHeldLogFactor * most) limit = std::min(limit, held);
+  if (held) limit = std::min(limit, held);
   if (core->IsLeader() && bytes <= most) {
     for (const raft::PeerProgress& peer : core->Status().peers) {
       // Who is away, or gets a snapshot, does not keep the log.

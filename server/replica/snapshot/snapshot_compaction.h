@@ -13,8 +13,8 @@
 // On a full disk, flushes are frequent and the tail is as small.
 //
 // The log is held for a follower that is there and behind, within `log_bytes`
-// and unless both disks are out of room, and for one that gets a snapshot,
-// until it has caught up, within kHeldLogFactor times that; for nobody else.
+// and unless both disks are out of room, and for one that gets a snapshot
+// (HeldLog); for nobody else.
 //
 // Owned by the replica, with the loop.
 #ifndef KV739_SERVER_SNAPSHOT_COMPACTION_H_
@@ -43,10 +43,10 @@ struct SnapshotOptions {
   // gaps mean longer logs, and more to apply again at a start. Large stores
   // have longer ones: kv::Engine::run_factor().
   uint64_t min_gap_ms = 10'000;
+  // The memory for the WAL's index of the entries that HeldLog keeps.
+  uint64_t held_index_bytes = 512 << 20;
 };
 
-// The log is held for a snapshot under way up to so many times log_bytes.
-inline constexpr uint64_t kHeldLogFactor = 4;
 // Without anything applied for so long a group is idle, ...
 inline constexpr uint64_t kIdleNanos = 60'000'000'000;
 // ... and its log is cut down to about this much.
@@ -60,8 +60,8 @@ class Compaction {
 
   // At every tick: asks for a flush when one is due.
   void Tick(uint64_t now, const raft::Core& core, bool disk_full);
-  // Cuts when a tick or a flush found that it is time; `held` is the lowest
-  // index that somebody receives a snapshot of, or 0.
+  // Cuts when a tick or a flush found that it is time; `held` is
+  // HeldLog::index().
   void Cut(uint64_t now, raft::Index held, const RoomReports& rooms,
            raft::Core* core, Turn& turn);
 

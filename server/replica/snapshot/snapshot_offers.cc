@@ -1,7 +1,6 @@
 #include "server/replica/snapshot/snapshot_offers.h"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -9,6 +8,7 @@
 #include "server/log/logging.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
+#include "server/wal/log_index.h"
 
 namespace kv739::server {
 namespace {
@@ -38,6 +38,24 @@ bool CommitsWithoutSnapshots(const raft::CoreStatus& status,
   };
   return has_majority(status.configuration.voters) &&
          has_majority(status.configuration.outgoing);
+}
+
+// A receiver that has made no progress for so long slows no writer.
+constexpr uint64_t kReceiverMovesNanos = 2'000'000'000;
+// Writers may always fill an ordinary log in this time.
+constexpr double kSlowestLogSeconds = 256;
+constexpr char kWritesAreSlowed[] =
+    "writes are slowed so that a replica can catch up after its snapshot";
+
+// How long the transfer takes in all, or how long ago it began if it is over.
+double TransferSeconds(const OutgoingSnapshot& snapshot, uint64_t now) {
+  const double seconds = std::max(
+      1.0,
+      static_cast<double>(now - std::min(now, snapshot.begin_nanos)) / 1e9);
+  const double sent = static_cast<double>(snapshot.keys + 1) /
+                      static_cast<double>(snapshot.info.keys + 1);
+  // The first chunks say little about the rate.
+  return snapshot.complete ? seconds : seconds / std::clamp(sent, 0.0625, 1.0);
 }
 
 }  // namespace
@@ -99,16 +117,6 @@ void SnapshotOffers::Announce(raft::NodeId peer, Offer* offer, uint64_t now,
       group_, raft::InstallSnapshot{core.term(), offer->snapshot->info.meta}});
 }
 
-// The log has grown during the transfer, perhaps beyond what is kept for other
-// followers. If it were cut now, the next snapshot would follow, and so on.
-bool SnapshotOffers::CatchesUp(const raft::PeerProgress& peer,
-                               const raft::Core& core) {
-  constexpr uint64_t kGoneTicks = 500;
-  return !peer.needs_snapshot && peer.silent_ticks < kGoneTicks &&
-         peer.match < core.applied() &&
-         !KV739_PLANTED(S8_log_cut_behind_a_snapshot);
-}
-
 bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
                           raft::Core* core, Turn& turn) {
   if (offers_.empty()) return false;
@@ -126,11 +134,6 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
                                    [&](const auto& p) { return p.id == node; });
     if (peer == status.peers.end()) {  // no member any more
       it = offers_.erase(it);
-      continue;
-    }
-    if (offer.caught_up_to) {
-      offer.caught_up_to = std::max(offer.caught_up_to, peer->match);
-      it = CatchesUp(*peer, *core) ? std::next(it) : offers_.erase(it);
       continue;
     }
     if (!offer.failed.ok()) {
@@ -159,14 +162,16 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
     if (!peer->needs_snapshot || peer->match >= position.index) {
       core->SnapshotSent(node, std::min(peer->match, position.index));
       offer.snapshot->installed.store(true);
-      offer.snapshot = nullptr;
-      offer.caught_up_to = position.index;
-      ++it;
+      it = offers_.erase(it);
       continue;
     }
-    // By another thread's clock it may be a little ahead of us.
-    const uint64_t active = offer.snapshot->active_nanos.load();
-    const bool silent = now > active && now - active >= kUnfetchedNanos;
+    // The receiver could not continue with our log after it.
+    if (position.index < core->log_start().index) {
+      context_->store->DropUnread(group_, position);
+    }
+    const bool silent =
+        now >= TransferDeadline(offer.snapshot->begin_nanos,
+                                offer.snapshot->active_nanos, kUnfetchedNanos);
     if (silent || !context_->store->Keeps(group_, position)) {
       LogInfo(EventType::kSnapshot, group_, ": ", node,
               " is not fetching the snapshot at index ",
@@ -181,22 +186,113 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
   return audit;
 }
 
-raft::Index SnapshotOffers::Held(uint64_t now) const {
-  raft::Index held;
-  const auto hold = [&held](raft::Index index) {
-    held = held ? std::min(held, index) : index;
-  };
-  for (const auto& [peer, offer] : offers_) {
-    if (offer.caught_up_to) hold(offer.caught_up_to);
-    if (offer.snapshot == nullptr) continue;
-    const uint64_t active = offer.snapshot->active_nanos.load();
-    const bool complete = offer.snapshot->complete.load();
-    // Once all has been read the peer puts it in place.
-    const uint64_t patience = complete ? kUnfetchedNanos : kFlowingNanos;
-    if (now > active && now - active >= patience) continue;
-    hold(offer.snapshot->info.meta.position.index);
+void HeldLog::Tick(uint64_t now) {
+  index_ = {};
+  in_use_ = false;
+  rate_ = 0;
+  if (!replica_.core->IsLeader()) return receivers_.clear();
+  for (auto& sent : replica_.loop->snapshots->store->Outgoing(replica_.group)) {
+    if (now < sent->active_nanos + kReceiverMovesNanos) receivers_[sent];
   }
-  return held;
+  for (auto& [sent, receiver] : std::exchange(receivers_, {})) {
+    if (Follow(*sent, &receiver, now)) receivers_.emplace(sent, receiver);
+  }
+  if (receivers_.empty()) warned_ = false;
+  if (rate_ == 0) return;
+  paced_.set_rate(rate_);
+  writes_.AddGate(this);
+}
+
+bool HeldLog::Follow(const OutgoingSnapshot& snapshot, Receiver* receiver,
+                     uint64_t now) {
+  const raft::CoreStatus core = replica_.core->Status();
+  const auto peer =
+      std::ranges::find(core.peers, snapshot.peer, &raft::PeerProgress::id);
+  if (peer == core.peers.end()) return false;
+  const raft::Index match = peer->needs_snapshot ? raft::Index() : peer->match;
+  const raft::Index position = snapshot.info.meta.position.index;
+  const raft::Index needed = std::max(position, match);
+  const bool fetches = snapshot.streams > 0;
+  const bool replays = !fetches && match >= position;
+  if (std::exchange(receiver->match, match) < match) receiver->moved_at = now;
+  receiver->moved_at =
+      std::max(receiver->moved_at, snapshot.active_nanos.load());
+  // Once all has been read, the peer installs it.
+  const uint64_t patience =
+      snapshot.complete && !replays ? kUnfetchedNanos : kFlowingNanos;
+  const double left = BytesLeft(snapshot.info);
+  if (left < 0 || needed + 1 < core.first_index ||
+      now >= TransferDeadline(snapshot.begin_nanos, receiver->moved_at,
+                              patience) ||
+      (replays && (match >= core.applied ||
+                   KV739_PLANTED(S8_log_cut_behind_a_snapshot)))) {
+    return false;
+  }
+  index_ = index_ ? std::min(index_, needed) : needed;
+  if (!replays || replica_.ticks - receiver->goal_tick >=
+                      replica_.options.raft.election_timeout_ticks) {
+    receiver->goal = core.applied;
+    receiver->goal_tick = replica_.ticks;
+  }
+  receiver->close = replays && (receiver->close || match >= receiver->goal);
+  if (receiver->close || !peer->recently_active) return true;
+  in_use_ |= fetches || snapshot.complete;
+  const uint64_t ordinary = replica_.options.snapshot.log_bytes;
+  const bool grown =
+      replica_.loop->snapshots->log->log_bytes(replica_.group) > ordinary;
+  if (((fetches && grown) || replays) &&
+      now < receiver->moved_at + kReceiverMovesNanos &&
+      !KV739_PLANTED(S8_held_log_has_a_fixed_limit) &&
+      !KV739_PLANTED(S8_writers_outrun_the_receiver)) {
+    const double rate =
+        std::max(left / TransferSeconds(snapshot, now),
+                 static_cast<double>(ordinary) / kSlowestLogSeconds);
+    rate_ = rate_ > 0 ? std::min(rate_, rate) : rate;
+  }
+  return true;
+}
+
+double HeldLog::BytesLeft(const SnapshotInfo& snapshot) const {
+  const raft::Core& core = *replica_.core;
+  const SnapshotOptions& options = replica_.options.snapshot;
+  const auto ordinary = static_cast<double>(options.log_bytes);
+  const auto bytes = static_cast<double>(
+      replica_.loop->snapshots->log->log_bytes(replica_.group));
+  if (KV739_PLANTED(S8_held_log_has_a_fixed_limit)) return 4 * ordinary - bytes;
+  const auto index_bytes = static_cast<double>(
+      (core.last_index() - core.log_start().index + 1) * sizeof(wal::Slot));
+  const auto room = static_cast<double>(
+      replica_.loop->space->Above(kv::SpaceLedger::Line::kFull));
+  return ordinary - bytes +
+         std::min({3 * ordinary + 2 * static_cast<double>(snapshot.bytes),
+                   std::max(room, 0.0),
+                   (bytes + wal::kRecordHeaderBytes) / index_bytes *
+                       static_cast<double>(options.held_index_bytes)});
+}
+
+bool HeldLog::Intercept(Operation* write) {
+  if (!write->IsWrite() ||
+      !paced_.Delay(write, wal::RecordBytes(write->bytes()), Phase::kQueue,
+                    replica_.loop->turn().now_nanos)) {
+    return false;
+  }
+  if (!std::exchange(warned_, true)) {
+    LogWarn(EventType::kSnapshot, replica_.group, ": ", kWritesAreSlowed);
+  }
+  return true;
+}
+
+bool HeldLog::Release(bool all) {
+  Turn& turn = replica_.loop->turn();
+  const bool ends = all || rate_ == 0;
+  PacedWrites::Released released;
+  paced_.Release(ends, turn.now_nanos, &released);
+  if (ends) paced_ = {};
+  for (Operation& write : released.rejected) {
+    replica_.Refuse(write, kv::Code::kOverloaded, kWritesAreSlowed, turn);
+  }
+  for (Operation& write : released.admitted) writes_.Readmit(std::move(write));
+  return !ends;
 }
 
 }  // namespace kv739::server

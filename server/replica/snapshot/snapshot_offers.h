@@ -18,8 +18,10 @@
 #include "absl/status/statusor.h"
 #include "raft/core.h"
 #include "raft/types.h"
+#include "server/replica/move/write_throttle.h"
 #include "server/replica/snapshot/snapshot_context.h"
 #include "server/replica/snapshot/snapshot_store.h"
+#include "server/replica/write_queue.h"
 
 namespace kv739::server {
 
@@ -47,10 +49,6 @@ class SnapshotOffers {
   void Clear() { offers_.clear(); }
   bool empty() const { return offers_.empty(); }
 
-  // The log behind this index is of use to somebody who receives a snapshot, or
-  // catches up after one; or 0.
-  raft::Index Held(uint64_t now) const;
-
  private:
   struct Offer {
     uint64_t id = 0;
@@ -59,12 +57,9 @@ class SnapshotOffers {
     std::shared_ptr<OutgoingSnapshot> snapshot;  // null while it is made
     absl::Status failed;                         // or could not be
     uint64_t repeat_at = 0;
-    // Once the snapshot is in place: how far the peer has the log behind it.
-    raft::Index caught_up_to;
   };
   void Make(raft::NodeId peer, Offer* offer, const raft::Core& core,
             std::shared_ptr<const kv::View> audited) const;
-  static bool CatchesUp(const raft::PeerProgress& peer, const raft::Core& core);
   // The least that is of use to the peer.
   static raft::Index AtLeast(raft::NodeId peer, const raft::Core& core);
   void Announce(raft::NodeId peer, Offer* offer, uint64_t now,
@@ -73,6 +68,48 @@ class SnapshotOffers {
   const SnapshotContext* const context_;
   const raft::GroupId group_;
   std::map<raft::NodeId, Offer> offers_;
+};
+
+// Keeps the log for the receivers until they have caught up, and slows writers
+// if it would outgrow its budget (docs/internals/repair.md, "Catching up").
+class HeldLog final : public WriteGate {
+ public:
+  HeldLog(const ReplicaContext* replica, WriteQueue* writes)
+      : replica_(*replica), writes_(*writes) {}
+
+  void Tick(uint64_t now);
+  // The entries after this index are needed; 0: none are.
+  raft::Index index() const { return index_; }
+  // A receiver is on its way, and a new leader would not keep its log for it.
+  bool in_use() const { return in_use_; }
+
+  bool Intercept(Operation* write) override;
+  bool Release(bool all) override;
+
+ private:
+  struct Receiver {
+    raft::Index match;
+    uint64_t moved_at = 0;
+    // It is close once it reaches `goal` within an election timeout.
+    raft::Index goal;
+    uint64_t goal_tick = 0;
+    bool close = false;
+  };
+
+  // False: the receiver needs the log no longer, or cannot have it.
+  bool Follow(const OutgoingSnapshot& snapshot, Receiver* receiver,
+              uint64_t now);
+  // The bytes by which the log may still grow; negative beyond its budget.
+  double BytesLeft(const SnapshotInfo& snapshot) const;
+
+  const ReplicaContext& replica_;
+  WriteQueue& writes_;
+  std::map<std::shared_ptr<OutgoingSnapshot>, Receiver> receivers_;
+  raft::Index index_;
+  bool in_use_ = false;
+  double rate_ = 0;  // in bytes per second; 0: no limit
+  PacedWrites paced_;
+  bool warned_ = false;
 };
 
 }  // namespace kv739::server

@@ -21,6 +21,7 @@ ReplicaSnapshots::ReplicaSnapshots(const SnapshotContext* context,
       replica_(replica),
       compaction_(context, replica->group_, replica->machine_->applied().index),
       offers_(context, replica->group_),
+      held_log_(&replica->context_, &replica->writes_),
       receiver_(context, replica->group_) {
   context_->store->SetServing(replica->group_, !replica->vacant());
 }
@@ -39,7 +40,7 @@ absl::Status ReplicaSnapshots::Advance(Turn& turn) {
   if (std::exchange(ticked_, false)) Tick(turn);
   if (!failure_.ok()) return failure_;
   raft::Core* core = replica_->core_.get();
-  compaction_.Cut(turn.now_nanos, offers_.Held(turn.now_nanos),
+  compaction_.Cut(turn.now_nanos, held_log_.index(),
                   replica_->context_.loop->directory->rooms(), core, turn);
   // One of a later term than ours (its leader was elected anew, and we have not
   // heard) waits until we are there: our log never has a term above our own.
@@ -66,6 +67,7 @@ void ReplicaSnapshots::Tick(Turn& turn) {
   if (offers_.Tick(now, replica_->options_.raft.heartbeat_ticks, core, turn)) {
     audit_wanted_ = true;
   }
+  held_log_.Tick(now);
   receiver_.Tick(now);
   if (now - expired_at_ >= kExpireNanos) {
     expired_at_ = now;
@@ -176,6 +178,7 @@ absl::Status ReplicaSnapshots::Switch(raft::LogPosition position, Turn& turn) {
   }
   while (!replica.unapplied_.empty() &&
          replica.unapplied_.front().index <= position.index) {
+    replica.unapplied_bytes_ -= replica.unapplied_.front().data->size();
     replica.unapplied_.pop_front();
   }
   replica.apply_damaged_ = false;

@@ -86,12 +86,14 @@ class ReplicaSnapshots {
   bool TakeAuditRequest() { return std::exchange(audit_wanted_, false); }
 
   Compaction& compaction() { return compaction_; }
+  const HeldLog& held_log() const { return held_log_; }
   SnapshotOffers& offers() { return offers_; }
   SnapshotReceiver& receiver() { return receiver_; }
   SnapshotStore& store() { return *context_->store; }
   // Nothing is sent, fetched or put in place.
   bool HasNoDuties() const {
     return state_ == State::kNormal && fault_.what.empty() && offers_.empty() &&
+           !held_log_.index() &&
            receiver_.state() == SnapshotReceiver::State::kIdle;
   }
   void AddStats(ReplicaStats* stats) const;
@@ -144,6 +146,7 @@ class ReplicaSnapshots {
   Replica* const replica_;
   Compaction compaction_;
   SnapshotOffers offers_;
+  HeldLog held_log_;
   SnapshotReceiver receiver_;
   bool ticked_ = false;
   bool audit_wanted_ = false;

@@ -422,6 +422,25 @@ bool SnapshotStore::KeepsFrom(raft::GroupId group, raft::Index at_least) const {
   return impl_->NewestFrom(group, at_least) != nullptr;
 }
 
+std::vector<std::shared_ptr<OutgoingSnapshot>> SnapshotStore::Outgoing(
+    raft::GroupId group) const {
+  std::vector<std::shared_ptr<OutgoingSnapshot>> all;
+  const std::lock_guard lock(impl_->mutex);
+  for (const auto& entry : impl_->kept) {
+    if (entry->group != group) continue;
+    for (const auto& to_peer : entry->outgoing) all.push_back(to_peer.second);
+  }
+  return all;
+}
+
+void SnapshotStore::DropUnread(raft::GroupId group,
+                               raft::LogPosition position) {
+  impl_->DropIf([&](const Kept& entry) {
+    return entry.streams == 0 && entry.group == group &&
+           entry.info.meta.position == position;
+  });
+}
+
 void SnapshotStore::Hashed(raft::GroupId group, raft::LogPosition position,
                            const kv::StateMachine::StateHash& hash) {
   const uint64_t now = impl_->clock->MonotonicNanos();
@@ -462,7 +481,8 @@ void SnapshotStore::Expire(bool disk_full) {
   const uint64_t now = impl_->clock->MonotonicNanos();
   impl_->DropIf([&](const Kept& entry) {
     return entry.streams == 0 &&
-           (now - entry.used_nanos >= kKeptIdleNanos ||
+           (now >= TransferDeadline(entry.made_nanos, entry.used_nanos,
+                                    kKeptIdleNanos) ||
             (disk_full && now >= entry.made_nanos + kKeptOnFullDiskNanos) ||
             InstalledByAll(entry));
   });

@@ -22,6 +22,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "kv/state_machine.h"
@@ -38,6 +39,13 @@ inline constexpr uint64_t kKeptIdleNanos = 60'000'000'000;
 inline constexpr uint64_t kComparedNanos = 5'000'000'000;
 inline constexpr uint64_t kSignOfLifeNanos = 20'000'000'000;
 inline constexpr uint64_t kChecksumStepBytes = 8 << 20;
+
+// When a transfer that last moved at `moved` is given up. The longer it has
+// taken, the more would be lost, and the longer its installation takes.
+inline uint64_t TransferDeadline(uint64_t began, uint64_t moved,
+                                 uint64_t patience) {
+  return moved + patience + (moved > began ? moved - began : 0) / 8;
+}
 
 // One snapshot for one peer, over all its streams.
 struct OutgoingSnapshot {
@@ -79,6 +87,9 @@ class SnapshotStore : public SnapshotProvider {
   bool Keeps(raft::GroupId group, raft::LogPosition position) const;
   // One that Prepare() would take without making another.
   bool KeepsFrom(raft::GroupId group, raft::Index at_least) const;
+  std::vector<std::shared_ptr<OutgoingSnapshot>> Outgoing(
+      raft::GroupId group) const;
+  void DropUnread(raft::GroupId group, raft::LogPosition position);
   // What the audit at this position has found of our own state: its hash; then,
   // once the replicas were compared, whether it may be sent.
   void Hashed(raft::GroupId group, raft::LogPosition position,

@@ -138,6 +138,41 @@ TEST_F(HostAuditTest, ADamagedFollowerIsFoundAndRebuilt) {
       << again->Describe();
 }
 
+class LongRebuildTest : public HostAuditTest {
+ protected:
+  LongRebuildTest() : HostAuditTest(SmallLimits()) {}
+  static HostOptions SmallLimits() {
+    HostOptions options = Options();
+    options.raft.max_uncommitted_bytes = 20'000;
+    options.snapshot = {.entries = 20,
+                        .log_bytes = 100'000,
+                        .trailing_entries = 5,
+                        .min_gap_ms = 0};
+    return options;
+  }
+};
+
+TEST_F(LongRebuildTest, TheLeaderKeepsTheEntriesThatDoNotFitInMemory) {
+  const int damaged = (leader + 1) % 5;
+  cluster.SetStreamFault(
+      [](int, int, int, std::string*) { return HostCluster::Fault::kHold; });
+  Damage(damaged);
+  ASSERT_TRUE(Check(leader).ok());
+  cluster.Tick(110);  // by then it slows no writer
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(
+        cluster.Call(Make(label::kPut, "large", std::string(1000, 'v'))).ok());
+    cluster.Tick();
+  }
+  const raft::CoreStatus waiting = Stats(damaged).core;
+  EXPECT_LT(waiting.last_index - waiting.applied, 30u);
+  EXPECT_LE(Stats(leader).core.first_index, waiting.last_index + 1);
+  cluster.SetStreamFault(nullptr);
+  cluster.Tick(200);
+  EXPECT_EQ(Stats(damaged).received.done, 1u);
+  EXPECT_EQ(Stats(damaged).core.applied, Stats(leader).core.applied);
+}
+
 TEST_F(HostAuditTest, ADamagedLeaderGivesUpItsLeadershipAndIsRebuilt) {
   Damage(leader);
   ASSERT_TRUE(Check(leader).ok());

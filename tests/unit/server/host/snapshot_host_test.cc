@@ -416,7 +416,7 @@ TEST_F(LongInstallTest, TheLogIsKeptUntilTheReceiverHasCaughtUp) {
   Faults([](int, int, int number, std::string*) {
     return number >= 2 ? Fault::kHold : Fault::kNone;
   });
-  cluster_.Tick(10);
+  cluster_.Tick(110);  // by then it slows no writer
   PutMany(cluster_, 20, 40, kValueBytes);
   // Its disk is slow as soon as the entries behind the snapshot come.
   cluster_.SetSendHook([this](int, int to, const GroupMessage& sent) {
@@ -431,6 +431,33 @@ TEST_F(LongInstallTest, TheLogIsKeptUntilTheReceiverHasCaughtUp) {
   cluster_.SetSendHook(nullptr);
   cluster_.StallLog(down_, false);
   ExpectEqual(1);
+}
+
+// With a fixed limit of four times log_bytes, it would need a second snapshot.
+TEST_F(LongInstallTest, TheLogIsKeptAsFarAsTheDiskHasRoom) {
+  static uint64_t free_bytes;
+  static kv::SpaceLedger disk([] { return free_bytes; }, 64 << 20);
+  free_bytes = 1 << 30;
+  for (int n = 0; n < 5; ++n) {
+    cluster_.Crash(n);
+    cluster_.WatchDisk(n, &disk);
+    cluster_.Restart(n);
+  }
+  LeaveBehind();
+  cluster_.Restart(down_);
+  Faults([](int, int, int number, std::string*) {
+    return number >= 2 ? Fault::kHold : Fault::kNone;
+  });
+  cluster_.Tick(110);
+  for (int i = 20; i < 100; i += 10) {
+    PutMany(cluster_, i, 10, kValueBytes);
+    cluster_.Tick(10);
+  }
+  EXPECT_GT(StatsOf(cluster_, leader_).log_bytes, 80 * kValueBytes);
+  free_bytes = 66 << 20;
+  disk.Measure();
+  cluster_.Tick(60);
+  EXPECT_LE(StatsOf(cluster_, leader_).log_bytes, 15 * kValueBytes);
 }
 
 // Each call stands for ten seconds of a slow walk.

@@ -164,6 +164,21 @@ TEST_F(StuckTest, WhoGetsNothingIsGivenUpLater) {
   ExpectTarget(Ids({1, 2, 4, 6}), /*automatic=*/false);
 }
 
+TEST_F(StuckTest, ALearnerMayFetchOtherLargeGroupsFirst) {
+  spares = {{NodeId(6), true}};
+  Peer(5).match = Index(0);
+  Peer(5).needs_snapshot = true;
+  const auto gives_up_after = [&](uint64_t minutes) {
+    now += minutes * 60'000 / TestOptions().tick_ms;
+    GroupKeeper::View view{NodeId(1), core, group, spares, now};
+    view.other_bytes = uint64_t{240} << 30;
+    return std::holds_alternative<kv::DirectoryChange>(keeper.Decide(view));
+  };
+  EXPECT_FALSE(gives_up_after(0));
+  EXPECT_FALSE(gives_up_after(60));
+  EXPECT_TRUE(gives_up_after(120));
+}
+
 TEST_F(KeeperTest, TheVotersChangeOnlyWithALiveMajorityOfTheNewOnes) {
   core.configuration.voters = group.members = Ids({1, 2, 3, 4, 5});
   group.target = Ids({2, 3, 4});

@@ -770,13 +770,13 @@ TEST_F(WriteThrottleTest, OtherSlotsAreNotDelayed) {
 }
 
 TEST_F(WriteThrottleTest, TheDelayAndTheQueueAreBounded) {
-  for (size_t n = 0; n < WriteThrottle::kMaxDelayedWrites; ++n) {
+  for (size_t n = 0; n < PacedWrites::kMaxDelayedWrites; ++n) {
     Operation write = WriteOf("a", 0);
     ASSERT_TRUE(throttle.Delay(&*source.table, &write, 1));
   }
   EXPECT_EQ(Release(2).rejected.size(), 1u);
-  EXPECT_EQ(Release(1 + WriteThrottle::kMaxDelayNanos).rejected.size(),
-            WriteThrottle::kMaxDelayedWrites);
+  EXPECT_EQ(Release(1 + PacedWrites::kMaxDelayNanos).rejected.size(),
+            PacedWrites::kMaxDelayedWrites);
 }
 
 TEST_F(WriteThrottleTest, TheLimitExpires) {
