@@ -91,7 +91,9 @@ class CatchUp : public Workload {
     if (open_ < Puts()) Put(leader, Puts() - open_);
     Ask(leader, &leader_stats_);
     Ask(follower_, &follower_stats_);
-    if (leader_stats_.log_bytes > kBudget) {
+    // A log that is given up is cut within a second.
+    const uint64_t late = failed_at_ > 0 ? kSecond / kStep * Puts() : 0;
+    if (leader_stats_.log_bytes > kBudget + late * kBytesOfValue) {
       return Fail(absl::StrCat("the log has grown to ", leader_stats_.log_bytes,
                                " bytes"));
     }

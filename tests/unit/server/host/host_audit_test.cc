@@ -158,11 +158,10 @@ TEST_F(LongRebuildTest, TheLeaderKeepsTheEntriesThatDoNotFitInMemory) {
       [](int, int, int, std::string*) { return HostCluster::Fault::kHold; });
   Damage(damaged);
   ASSERT_TRUE(Check(leader).ok());
-  cluster.Tick(110);  // by then it slows no writer
   for (int i = 0; i < 200; ++i) {
     ASSERT_TRUE(
         cluster.Call(Make(label::kPut, "large", std::string(1000, 'v'))).ok());
-    cluster.Tick();
+    cluster.Tick(2);  // so slowly that no put is delayed
   }
   const raft::CoreStatus waiting = Stats(damaged).core;
   EXPECT_LT(waiting.last_index - waiting.applied, 30u);
