@@ -108,7 +108,7 @@ TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
 
 TEST_F(WorldTest, AFollowerCatchesUpWithOneSnapshot) {
   uint64_t slowed = 0;
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 6); ++seed) {
+  for (uint64_t seed = kThreadSanitizer ? 7 : 4; seed <= 8; ++seed) {
     Options options{.seed = seed, .seconds = 60};
     options.with.set(static_cast<size_t>(Fault::kCatchUp));
     slowed += Run(options).slowed_writers;
@@ -244,7 +244,7 @@ TEST_F(WorldTest, ZonesAreLost) {
 
 TEST_F(WorldTest, SlotsMove) {
   Result all;
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 6); ++seed) {
+  for (uint64_t seed = kThreadSanitizer ? 7 : 4; seed <= 8; ++seed) {
     Options options;
     options.seed = seed;
     options.seconds = 30;

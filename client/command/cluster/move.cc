@@ -238,8 +238,10 @@ int MoveSlots(Context& context, const std::string& slots,
   v1::MoveSlotsRequest request;
   request.mutable_slots()->Add(wanted->begin(), wanted->end());
   request.set_group(to);
-  const auto begun =
-      SendChange<v1::MoveSlotsResponse>(context, cluster, request);
+  auto begun = SendChange<v1::MoveSlotsResponse>(context, cluster, request);
+  if (absl::IsAborted(begun.status())) {  // balancing may have come between
+    begun = SendChange<v1::MoveSlotsResponse>(context, cluster, request);
+  }
   if (!begun.ok()) {
     return FailChange(context, "cannot move the slots", begun.status());
   }
