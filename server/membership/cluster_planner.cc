@@ -391,8 +391,9 @@ ClusterPlanner::Change ClusterPlanner::Move(const View& view) {
                             ? view.now - elected_at_
                             : view.waits.SameServers();
   // Groups that are to go come first. An operator is waiting for them, and for
-  // a group that was added by hand.
-  const bool awaited = asked_ || IsDraining(view.map, plan_.front().from);
+  // a group that was added by hand, whose id is above those of its sources.
+  const bool awaited = (asked_ && plan_.front().to > plan_.front().from) ||
+                       IsDraining(view.map, plan_.front().from);
   if (!awaited && calm < options_.calm_ticks) {
     Say(PlannerState::kCalming,
         absl::StrCat(all,
