@@ -57,7 +57,8 @@ Slot TagSlotOf(absl::string_view key);
 //      says whether it adds data; blind deletes; consumer groups, held members
 //      of sorted sets, sharded channels, and transactions in pieces
 //  14  the map says whether voters are spread over hosts; replicas join hashes
-//      as they apply a write; a transaction may repeat a write of one key
+//      as they apply a write; a transaction may repeat a write of one key; the
+//      map has a group size; SCRIPT KILL reaches all servers
 inline constexpr uint32_t kFeatureLevel = 14;
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;

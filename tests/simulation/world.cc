@@ -13,6 +13,7 @@
 #include "tests/simulation/sim_streams.h"
 #include "tests/simulation/world_applications.h"
 #include "tests/simulation/world_backups.h"
+#include "tests/simulation/world_catch_up.h"
 #include "tests/simulation/world_cold_keys.h"
 #include "tests/simulation/world_endings.h"
 #include "tests/simulation/world_faults.h"
@@ -139,7 +140,8 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kLargeValues, &NewPressure),
         std::pair(Fault::kQueues, &NewQueueUsers),
         std::pair(Fault::kColdKeys, &NewColdKeys),
-        std::pair(Fault::kTightDisks, &NewTightDisks)}) {
+        std::pair(Fault::kTightDisks, &NewTightDisks),
+        std::pair(Fault::kCatchUp, &NewCatchUp)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }
@@ -311,7 +313,8 @@ bool World::CanDoWithout(const SimServer& server) {
     const kv::NodeInfo* node =
         other->has_identity() ? map->FindNode(other->id()) : nullptr;
     if (other.get() == &server || other->gone() || node == nullptr ||
-        node->state != kv::NodeState::kActive) {
+        node->state != kv::NodeState::kActive ||
+        may_leave_.contains(node->id)) {
       continue;
     }
     spares += std::none_of(

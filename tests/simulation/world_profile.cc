@@ -108,6 +108,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"cold-keys", 0, 0},        // in half of the others
     {"groups-of-three", 0, 0},  // see DrawGroupSizes()
     {"resizes", 0, 4'000},
+    {"catch-up", 0, 0},  // in some of the others
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -486,7 +487,7 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
   sim::SimRandom cold(sim::SimRandom(options.seed + kColdStream).Next());
-  sim::SimRandom unused(0);  // for the kinds of DrawGroupSizes()
+  sim::SimRandom unused(0);  // for kinds that are drawn below
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
         i > static_cast<size_t>(Fault::kColdKeys)      ? unused
@@ -515,6 +516,12 @@ Profile DrawProfile(const Options& options) {
       cold.Chance(1, 2))
     p.faults.set(cold_keys);
   KeepAlone(Fault::kColdKeys, options, &p);
+  const auto catch_up = static_cast<size_t>(Fault::kCatchUp);
+  if (calm && !p.faults[sick] && !p.faults[cold_keys] &&
+      !options.without[catch_up]) {
+    p.faults.set(catch_up);
+  }
+  KeepAlone(Fault::kCatchUp, options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {
@@ -623,6 +630,11 @@ Profile DrawProfile(const Options& options) {
   DrawBackups(options, &backups, &p);
   DrawRanges(options, &ranges, &p);
   DrawWorkloads(options, &workloads, &p);
+  if (p.has(Fault::kCatchUp)) {
+    p.servers = p.servers < 5 ? 3 : 5;
+    p.groups_per_five = 1;
+    p.scans = false;
+  }
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   return p;
 }

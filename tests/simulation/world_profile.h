@@ -121,6 +121,7 @@ enum class Fault : uint8_t {
   // see world_group_sizes.h
   kGroupsOfThree,  // at the start
   kResizes,
+  kCatchUp,  // see world_catch_up.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
