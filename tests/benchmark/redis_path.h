@@ -70,7 +70,8 @@ class RedisPath final : private redis::ScriptPool,
     service_.backend->Post(
         [this, task = std::move(task)]() mutable { task(*this); });
   }
-  absl::Status Evaluate(absl::string_view request, Handler handler) override {
+  absl::Status Evaluate(absl::string_view request, Handler handler,
+                        absl::FunctionRef<bool()> /*may_run*/) override {
     std::string answer;
     redis::ServeScriptPass(request, &lua_,
                            [&](redis::ScriptMessageKind kind,
