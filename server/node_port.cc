@@ -112,6 +112,9 @@ AdminService::Rules NodeReplication::MakeAdminRules() {
   rules.directory.is_there = [this](raft::NodeId id) {
     return host_->neighbors().IsThere(id);
   };
+  rules.directory.responds = [this](raft::NodeId id) {
+    return host_->neighbors().IsThere(id) && !host_->pulse().Misses(id);
+  };
   rules.is_server_host = [this](absl::string_view host) {
     return absl::c_any_of(
         host_->neighbors().Hosts(),

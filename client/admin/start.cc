@@ -131,6 +131,7 @@ class Start {
   const bool is_new_;
   const std::string zone_;
   Starter starter_;
+  std::optional<std::chrono::steady_clock::time_point> refused_at_;  // by it
   // What each group's leader had committed when it was first seen.
   std::map<raft::GroupId, uint64_t> goals_;
   size_t silent_ = 0;  // servers of its groups, in the last look
@@ -286,8 +287,13 @@ std::optional<std::string> Start::Ended() {
                               "onnection refused") &&
                 starter_.relay == kv::StartPortOf(address_).ToString()
           : absl::IsFailedPrecondition(process.status())) {
+    // Its port is also closed for a moment whenever the server has exited.
+    const auto now = std::chrono::steady_clock::now();
+    refused_at_ = refused_at_.value_or(now);
+    if (now - *refused_at_ < kStartPortTimeout) return std::nullopt;
     return "exited together with its supervisor";
   }
+  refused_at_.reset();
   if (!process.ok() || process->how.empty()) return std::nullopt;
   return process->how;
 }

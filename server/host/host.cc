@@ -170,6 +170,7 @@ class Host::Impl final : public Host {
   absl::Status StartRecovery() { return recovery_.Start(); }
   const RoomReports& rooms() override { return directory_.rooms(); }
   const Neighbors& neighbors() override { return directory_.neighbors(); }
+  const NodePulse& pulse() override { return pulse_; }
   // Once all replicas are there.
   void Begin() {
     parts_.maps->Listen([this] { OnNewMap(); });

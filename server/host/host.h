@@ -34,6 +34,7 @@
 #include "server/host/request_handler.h"
 #include "server/membership/directory_client.h"
 #include "server/membership/map_holder.h"
+#include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_task.h"
@@ -128,6 +129,7 @@ class Host : public RequestHandler {
   // The disk space that servers have reported to this one.
   virtual const RoomReports& rooms() = 0;
   virtual const Neighbors& neighbors() = 0;
+  virtual const NodePulse& pulse() = 0;
 
   // One step of `kv739 recover`, for callers with the role admin. It needs no
   // leader. The request is not trusted; kv::DescribeRecoveryRequest() gives its

@@ -104,6 +104,8 @@ ResizePlan PlanResize(const kv::ClusterMap& map, const IsThere& is_there,
     if (KV739_PLANTED(M12_shrinking_ignores_zones) && !grows) {
       target.assign(voters.begin(), voters.begin() + size);
     }
+    if (grows && SurvivesAnyZone(map, voters) && !SurvivesAnyZone(map, target))
+      target = voters;
     plan.missing_servers += size - target.size();
     for (; first != last; ++first) {
       if (target == voters) continue;

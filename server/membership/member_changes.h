@@ -66,6 +66,8 @@ struct DirectoryParts {
       check_plan;
   // The estimated size of one replica of a group; may be left out.
   std::function<uint64_t(raft::GroupId)> group_bytes;
+  // Unlike `is_there`, false for a server that hangs; may be left out.
+  IsThere responds;
 };
 
 // OK, or why the data that the change sends does not fit: that of drained

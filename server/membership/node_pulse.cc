@@ -98,10 +98,13 @@ bool NodePulse::IsHeard(raft::NodeId id) const {
 }
 
 bool NodePulse::Hears(raft::NodeId id) const {
-  if (id == options_.self || !transport_->Connected(id)) return false;
-  if (IsHeard(id)) return true;
+  return id != options_.self && transport_->Connected(id) && !Misses(id);
+}
+
+bool NodePulse::Misses(raft::NodeId id) const {
+  if (IsHeard(id)) return false;
   const std::lock_guard lock(mutex_);
-  return std::ranges::count(partners_, id) == 0;
+  return std::ranges::count(partners_, id) > 0;
 }
 
 }  // namespace kv739::server

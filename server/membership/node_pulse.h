@@ -48,6 +48,8 @@ class NodePulse {
   bool IsHeard(raft::NodeId node) const;
   // Whether it is connected and, if it must send pulses here, not silent.
   bool Hears(raft::NodeId node) const;
+  // Whether it must send pulses here, and is silent.
+  bool Misses(raft::NodeId node) const;
   // Always false if no pulses are sent.
   bool IsSilent(raft::NodeId node) const {
     return options_.interval_ticks > 0 && !IsHeard(node);

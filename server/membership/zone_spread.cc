@@ -32,15 +32,6 @@ bool AllVotersHaveZones(const kv::ClusterMap& map) {
   });
 }
 
-bool SurvivesAnyZone(const kv::ClusterMap& map,
-                     const std::vector<raft::NodeId>& voters) {
-  std::vector<absl::string_view> zones(voters.size());
-  absl::c_transform(voters, zones.begin(), [&map](raft::NodeId id) {
-    return kv::ZoneOf(map.nodes, id);
-  });
-  return !absl::c_linear_search(zones, "") && kv::ExcessVoters(zones) == 0;
-}
-
 class ExchangeSearch {
  public:
   ExchangeSearch(const kv::ClusterMap& map,
@@ -187,6 +178,15 @@ std::optional<kv::ExchangeNodes> ExchangeSearch::Run() {
 }
 
 }  // namespace
+
+bool SurvivesAnyZone(const kv::ClusterMap& map,
+                     const std::vector<raft::NodeId>& voters) {
+  std::vector<absl::string_view> zones(voters.size());
+  absl::c_transform(voters, zones.begin(), [&map](raft::NodeId id) {
+    return kv::ZoneOf(map.nodes, id);
+  });
+  return !absl::c_linear_search(zones, "") && kv::ExcessVoters(zones) == 0;
+}
 
 std::vector<raft::NodeId> ChooseNewGroup(
     const kv::ClusterMap& map, std::vector<raft::NodeId> spares,

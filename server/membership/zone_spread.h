@@ -15,6 +15,9 @@
 
 namespace kv739::server {
 
+bool SurvivesAnyZone(const kv::ClusterMap& map,
+                     const std::vector<raft::NodeId>& voters);
+
 // Fills `chosen` up to the group size with those of `spares` that `fits`
 // accepts, so that the failure of a zone, and then of a host, takes as few as
 // possible. Earlier ones are preferred. The result is sorted.

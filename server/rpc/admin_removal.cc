@@ -140,7 +140,8 @@ absl::StatusOr<RemovalSteps> PlanRequestedSize(
     return absl::AbortedError("another command has set a different size");
   }
   const ResizePlan plan =
-      PlanResize(*sized, parts.is_there, WithinDiskSpace(map, parts));
+      PlanResize(*sized, parts.responds ? parts.responds : parts.is_there,
+                 WithinDiskSpace(map, parts));
   for (raft::GroupId id : plan.skipped) response->add_skipped(id.value());
   response->set_missing_servers(plan.missing_servers);
   RemovalSteps steps;

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import json
 import shutil
+import signal
 import threading
 import urllib.request
 from collections.abc import Iterator
@@ -102,6 +103,18 @@ class GroupsOfThree(fixture.Case):
             self.wait_for_shape([3, 3], spares=1)
             self.cluster.kill(4)
             self.wait_for_shape([3, 3], spares=0)
+
+    def test_shrinking_keeps_no_voter_that_hangs(self) -> None:
+        self.start(5)
+        self.wait_for_shape([5], spares=0)
+
+        def kept() -> list[str]:
+            return self.size("3", "--dry-run")["groups"][0]["after"]
+        leader = self.cluster.status()["groups"][0]["leader"]
+        hung = next(server for server in kept() if server != leader)
+        self.cluster.servers[hung].send_signal(signal.SIGSTOP)
+        # Its connections would end only after 13 s.
+        fixture.wait_for("a plan without it", lambda: hung not in kept(), timeout_s=10)
 
     def test_ten_servers_go_from_five_to_three(self) -> None:
         self.start(9, later=1)

@@ -505,7 +505,9 @@ void AddFileNotice(const kv::ClusterFile& file, ClusterView* view) {
 // Says why some servers are in no group, and what would put them to work.
 void AddSpareNotice(const kv::ClusterFile& file, ClusterView* view) {
   const int64_t spares =
-      std::ranges::count(view->servers, true, &ServerView::spare);
+      std::ranges::count_if(view->servers, [](const ServerView& server) {
+        return server.spare && (server.reachable || server.heard);
+      });
   if (spares == 0) return;
   const int64_t missing = view->group_size + file.keep_spares - spares;
   const int64_t usable =
@@ -513,6 +515,13 @@ void AddSpareNotice(const kv::ClusterFile& file, ClusterView* view) {
       file.keep_spares;
   std::string& text = view->notices.emplace_back(
       Count(spares, "spare") + " can replace failed voters; ");
+  if (std::ranges::any_of(view->groups, [&](const GroupView& group) {
+        return group.target.size() < view->group_size;
+      })) {
+    absl::StrAppend(&text, "`kv739 group size ", view->group_size,
+                    "` fills the smaller groups if the zones fit");
+    return;
+  }
   text += missing > 0 ? Count(missing, "more server") : "`kv739 group add`";
   text += " would form another group";
   if (missing > 0 &&

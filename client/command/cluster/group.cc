@@ -341,15 +341,18 @@ int SetGroupSize(Context& context, int size, bool dry_run) {
     }
     if (dry_run || (request.resize() && step.groups().empty())) break;
     if (AwaitResize(context, size, step.epoch(), &cluster)) continue;
-    return context.Fail(kUnknown, "stopped waiting; run it again to continue");
+    return context.Fail(kUnknown,
+                        "stopped waiting; run it again, or replace hung voters "
+                        "with `kv739 member set`");
   }
   context.changed = !dry_run;
   json["skipped"] = std::vector(step.skipped().begin(), step.skipped().end());
   json["missing_servers"] = step.missing_servers();
   context.Show(text, json);
   if (step.missing_servers() > 0) {
-    return context.Fail(kNo, Count(step.missing_servers(), "more server") +
-                                 " must join to fill the groups");
+    return context.Fail(
+        kNo, Count(step.missing_servers(), "more server") +
+                 " must join, in zones that fit, to fill the groups");
   }
   if (step.skipped().empty()) return kOk;
   return context.Fail(kNo, "retry later for these changing or sick groups: " +

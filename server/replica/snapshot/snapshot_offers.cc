@@ -199,7 +199,7 @@ void HeldLog::Tick(uint64_t now) {
   }
   if (receivers_.empty()) warned_ = false;
   if (rate_ == 0) return;
-  paced_.set_rate(rate_);
+  for (PacedWrites& paced : paced_) paced.set_rate(rate_);
   writes_.AddGate(this);
 }
 
@@ -271,9 +271,10 @@ double HeldLog::BytesLeft(const SnapshotInfo& snapshot) const {
 }
 
 bool HeldLog::Intercept(Operation* write) {
+  PacedWrites& paced = paced_[write->bytes() >= kv::kLargeValueBytes ? 1 : 0];
   if (!write->IsWrite() ||
-      !paced_.Delay(write, wal::RecordBytes(write->bytes()), Phase::kQueue,
-                    replica_.loop->turn().now_nanos)) {
+      !paced.Delay(write, wal::RecordBytes(write->bytes()), Phase::kQueue,
+                   replica_.loop->turn().now_nanos)) {
     return false;
   }
   if (!std::exchange(warned_, true)) {
@@ -286,7 +287,8 @@ bool HeldLog::Release(bool all) {
   Turn& turn = replica_.loop->turn();
   const bool ends = all || rate_ == 0;
   PacedWrites::Released released;
-  paced_.Release(ends, turn.now_nanos, &released);
+  for (PacedWrites& paced : paced_)
+    paced.Release(ends, turn.now_nanos, &released);
   if (ends) paced_ = {};
   for (Operation& write : released.rejected) {
     replica_.Refuse(write, kv::Code::kOverloaded, kWritesAreSlowed, turn);

@@ -11,6 +11,7 @@
 #ifndef KV739_SERVER_SNAPSHOT_OFFERS_H_
 #define KV739_SERVER_SNAPSHOT_OFFERS_H_
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -108,7 +109,9 @@ class HeldLog final : public WriteGate {
   raft::Index index_;
   bool in_use_ = false;
   double rate_ = 0;  // in bytes per second; 0: no limit
-  PacedWrites paced_;
+  // For small and for large writes, so that a small one waits for no large one.
+  // Each has the whole rate, which falls if they use more together.
+  std::array<PacedWrites, 2> paced_;
   bool warned_ = false;
 };
 

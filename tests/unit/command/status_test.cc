@@ -436,6 +436,11 @@ TEST_F(StatusTest, SparesAreExplained) {
                         "group size 3`) would make 3 groups"));
 }
 
+TEST_F(StatusTest, ASpareThatIsDownReplacesNobody) {
+  Start({kUp, kUp, kUp, kUp, kUp, kUp, kDown});
+  EXPECT_THAT(Kv739({"status"}).out, HasSubstr("1 spare can replace"));
+}
+
 TEST_F(StatusTest, ServerList) {
   Start({kUp, kDown, kUp});
   const Ran ran = Kv739({"server", "list"});

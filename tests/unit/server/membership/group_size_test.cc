@@ -244,6 +244,14 @@ TEST_F(GroupSize, GrowingCountsTheServersThatAreMissing) {
   EXPECT_THAT(Sizes(), Each(5));
 }
 
+TEST_F(GroupSize, AGrowingGroupStillSurvivesTheLossOfAZone) {
+  Begin(kThree, 4);
+  SetZones("abc");
+  Apply(kv::SetZone{map_.Spares().at(0), "a"});
+  EXPECT_EQ(Resize(5).missing_servers, 2u);
+  EXPECT_THAT(Sizes(), ElementsAre(3));
+}
+
 TEST_F(GroupSize, GrowingTakesOnlySparesThatFit) {
   Begin(kThree, 5);
   Apply(kv::SetGroupSize{5});
