@@ -4,6 +4,7 @@
 
 #include "kv/base/fields.h"
 #include "server/host/host.h"
+#include "server/os/bind_address.h"
 #include "server/os/listen_address.h"
 
 namespace kv739::redis {
@@ -33,32 +34,44 @@ void Failover::Refresh() {
     servers_[from] = *std::move(notice);
   }
   const server::Ability ability = parts_.ability();
-  State& own = servers_[parts_.self].state;
+  State& own = servers_[parts_.self].own.state;
   own = unready_ticks_ < kPatienceTicks ? kWasReady : kUnready;
   if (MustDropClients()) own = kDown;
   if (ability == server::Ability::kReady) own = kReady;
   if (IsCutOff()) own = kDown;
   if (stopping_ || ability == server::Ability::kStopping) own = kStopping;
+  view_.clear();
+  const auto map = parts_.maps->Get();
+  for (const kv::NodeInfo& node : map->nodes) view_[node.id] = See(node.id);
+  for (const auto& [from, one] : servers_) {
+    if (from == parts_.self || See(from).state <= kDown) continue;
+    for (const auto& [id, told] : one.seen) {
+      if (id == parts_.self || !view_.contains(id)) continue;
+      if (view_[id].state == kDown && told.state > kDown) view_[id] = told;
+      view_[id].is_missed |= told.state <= kDown;
+    }
+  }
 }
 
 // Without a notice, it is no sentinel, or runs an earlier release.
-Failover::State Failover::StateOf(raft::NodeId id) const {
+Failover::Seen Failover::See(raft::NodeId id) const {
   const bool is_there = parts_.neighbors->IsThere(id);
   const auto found = servers_.find(id);
-  if (found == servers_.end()) return is_there ? kUnready : kDown;
-  const bool speaks = is_there && found->second.silent_ticks < kPatienceTicks;
-  return std::min(found->second.state, speaks ? kReady : kDown);
+  if (found == servers_.end()) return {is_there ? kUnready : kDown};
+  const auto& [state, address, unused] = found->second.own;
+  if (found->second.silent_ticks == kPatienceTicks) return {kDown, address};
+  return {std::min(state, is_there ? kReady : kDown), address};
 }
 
 // Every server is a neighbor of group 0, so all choose alike among its members.
-const Failover::Server* Failover::Best(State enough) const {
+const Failover::Seen* Failover::Best(State enough) const {
   const auto map = parts_.maps->Get();
-  const Server* best = nullptr;
+  const Seen* best = nullptr;
   std::pair best_rank(kDown, true);
-  for (const auto& [id, one] : servers_) {
-    const std::pair rank(std::min(StateOf(id), enough),
+  for (const auto& [id, one] : view_) {
+    const std::pair rank(std::min(one.state, enough),
                          map->groups.front().Concerns(id));
-    if (rank <= best_rank) continue;
+    if (rank <= best_rank || one.address.host.empty()) continue;
     best = &one;
     best_rank = rank;
   }
@@ -69,17 +82,20 @@ std::optional<kv::Address> Failover::Master(absl::string_view name,
                                             const std::string& local_host) {
   Refresh();
   const bool is_shared = name == kSharedMaster;
-  const Server* const best = Best(is_shared ? kWasReady : kReady);
+  const Seen* const best = Best(is_shared ? kWasReady : kReady);
   if (best == nullptr) return std::nullopt;
-  if (is_shared || best->state > StateOf(parts_.self)) return best->address;
-  const auto& [host, port] = parts_.address;
-  return kv::Address{host.empty() ? local_host : host, port};
+  const bool is_own = !is_shared && best->state <= See(parts_.self).state;
+  kv::Address master = is_own ? parts_.address : best->address;
+  // A loopback address would lead a remote client to its own host.
+  if (parts_.address.host.empty() && (is_own || server::MeansLoopback(master)))
+    master.host = local_host;
+  return master;
 }
 
 std::vector<kv::Address> Failover::OtherSentinels() const {
   std::vector<kv::Address> others;
-  for (const auto& [id, one] : servers_) {
-    if (id != parts_.self && StateOf(id) > kDown)
+  for (const auto& [id, one] : view_) {
+    if (id != parts_.self && one.state > kDown && !one.address.host.empty())
       others.emplace_back(one.address).port += kSentinelOffset;
   }
   return others;
@@ -97,40 +113,42 @@ std::vector<Switch> Failover::Tick(bool stopping) {
                                       map->nodes.size() > 1));
   const kv::NodeInfo* const self = map->FindNode(parts_.self);
   if (names().empty() || self == nullptr) return {};
-  Refresh();
   std::erase_if(servers_, [&](const auto& one) {
     const raft::NodeId id = one.first;
     return id != self->id &&
            !(parts_.neighbors->IsPermanent(id) && map->FindNode(id));
   });
-  Server& own = servers_[parts_.self];
-  own.address = parts_.address;
-  if (own.address.host.empty()) {
-    const bool is_name = !ResolveHostPort(self->address.ToString(), true).ok();
-    own.address.host =
-        is_name && !numeric_host_.empty() ? numeric_host_ : self->address.host;
-  }
   for (auto& [id, one] : servers_) count(one.silent_ticks, id != parts_.self);
-  const Server* const best = Best(kWasReady);
+  Server& notice = servers_[parts_.self];
+  auto& [host, port] = notice.own.address = parts_.address;
+  const bool is_name = !ResolveHostPort(self->address.ToString(), true).ok();
+  if (host.empty()) host = is_name ? numeric_host_ : "";
+  if (host.empty()) host = self->address.host;
+  Refresh();
+  notice.seen.clear();
+  for (const auto& [id, one] : view_) {
+    if (map->groups[0].Concerns(id) || one.is_missed || See(id).state <= kDown)
+      notice.seen[id] = See(id);
+  }
+  const Seen* const best = Best(kWasReady);
   std::vector<Switch> switches;
   for (const kv::NodeInfo& node : map->nodes) {
     if (parts_.transport->Connected(node.id) &&
         parts_.neighbors->IsPermanent(node.id)) {
-      own.receiver_host = parts_.transport->RemoteHost(node.id);
+      notice.receiver_host = parts_.transport->RemoteHost(node.id);
       parts_.transport->SendToNode(
           node.id, {server::NodeMessage::Kind::kPulse,
-                    server::kNoticePrefix + kv::EncodeFields(own)});
+                    server::kNoticePrefix + kv::EncodeFields(notice)});
     }
-    const State state = StateOf(node.id);
+    const auto& [state, address, unused] = view_[node.id];
     if (state > kDown) lost_ticks_[node.id] = 0;
     if (state > kDown || !lost_ticks_.contains(node.id)) continue;
     const bool is_sure =
         count(lost_ticks_[node.id], true) > kConfirmTicks || state == kStopping;
     if (!is_sure || best == nullptr || best->state != kReady) continue;
     lost_ticks_.erase(node.id);
-    switches.push_back({{node.address.host, own.address.port}, best->address});
-    if (servers_.contains(node.id))
-      switches.back().from = servers_[node.id].address;
+    switches.push_back({address, best->address});
+    if (address.host.empty()) switches.back().from = {node.address.host, port};
   }
   return switches;
 }

@@ -58,24 +58,33 @@ class Failover {
     kReady,
     kLast = kReady
   };
-  struct Server {
+  struct Seen {
     State state = kUnready;
-    kv::Address address;           // for Redis clients
-    std::string receiver_host;     // as that server sees this one
-    static auto Fields(auto& s) {  // its notice
-      return std::tie(s.state, s.address.host, s.address.port, s.receiver_host);
+    kv::Address address;  // for Redis clients; no host if it is no sentinel
+    static auto Fields(auto& s) {
+      return std::tie(s.state, s.address.host, s.address.port);
+    }
+    bool is_missed = false;  // by any sentinel
+  };
+  struct Server {
+    Seen own;
+    std::string receiver_host;          // as that server sees this one
+    std::map<raft::NodeId, Seen> seen;  // by that server itself
+    static auto Fields(auto& s) {       // its notice
+      return std::tie(s.own, s.receiver_host, s.seen);
     }
     int silent_ticks = 0;
   };
 
   bool IsCutOff() const;
   void Refresh();
-  State StateOf(raft::NodeId id) const;
+  Seen See(raft::NodeId id) const;
   // States above `enough` count as equal. Null if all servers are down.
-  const Server* Best(State enough) const;
+  const Seen* Best(State enough) const;
 
   const Parts parts_;
   std::map<raft::NodeId, Server> servers_;  // the sentinels, including this one
+  std::map<raft::NodeId, Seen> view_;  // of all servers, with the others' help
   std::map<raft::NodeId, int> lost_ticks_;  // until the loss is announced
   std::string numeric_host_;                // of this server, as a peer sees it
   int unready_ticks_ = kPatienceTicks;

@@ -46,7 +46,8 @@ class RedisFailover : public testing::Test {
     }
     bool Connected(raft::NodeId peer) const override {
       const int other = test->PositionOf(peer);
-      return other != n && test->nodes_[other].side == side;
+      return other != n && test->nodes_[other].side == side &&
+             test->broken_ != std::set{n, other};
     }
     std::string RemoteHost(raft::NodeId peer) const override {
       return absl::StrCat("10.0.0.", test->PositionOf(peer));
@@ -71,6 +72,7 @@ class RedisFailover : public testing::Test {
     for (int n = 0; n < count; ++n) {
       ids_.emplace_back(n + 1);
       map.nodes.push_back({ids_.back(), {absl::StrCat("h", n), 1}});
+      if (!host_.empty()) map.nodes.back().address.host = host_;
       if (n < members) map.groups[0].members.push_back(ids_.back());
     }
     maps_.emplace(std::make_shared<kv::ClusterMap>(map));
@@ -108,6 +110,8 @@ class RedisFailover : public testing::Test {
   }
 
   static constexpr int kLong = 3 * Failover::kPatienceTicks;
+  std::set<int> broken_;  // the ends of a link
+  std::string host_;      // of all servers, if it is not empty
   std::vector<raft::NodeId> ids_;
   std::optional<server::MapHolder> maps_;
   std::deque<Node> nodes_;
@@ -152,13 +156,45 @@ TEST_F(RedisFailover, OnlyTheMajorityAnnouncesAPartition) {
   Tick(kLong);
   EXPECT_EQ(Dropping(), "015");
   for (const int n : {0, 1, 5}) EXPECT_THAT(nodes_[n].announced, IsEmpty());
-  EXPECT_THAT(nodes_[3].announced,
-              ElementsAre("10.0.0.0 10.0.0.2", "10.0.0.1 10.0.0.2",
-                          "10.0.0.5 10.0.0.2"));
+  EXPECT_THAT(nodes_[3].announced, testing::UnorderedElementsAre(
+                                       "10.0.0.0 10.0.0.2", "10.0.0.1 10.0.0.2",
+                                       "10.0.0.5 10.0.0.2"));
   for (Node& node : nodes_) node.side = 0;
   Tick(2);
   EXPECT_EQ(Masters("any"), "012345");
   EXPECT_EQ(Dropping(), "");
+}
+
+TEST_F(RedisFailover, OneBrokenLinkLosesNoServer) {
+  Start(4, 3);
+  for (const int other : {1, 3}) {
+    broken_ = {0, other};
+    for (int tick = 0; tick < kLong; ++tick) {
+      Tick(1);
+      ASSERT_EQ(Masters(kSharedMaster), "0000");
+    }
+    EXPECT_EQ(nodes_[0].failover.OtherSentinels().size(), 3u);
+  }
+  for (const Node& node : nodes_) EXPECT_THAT(node.announced, IsEmpty());
+  nodes_[0].side = 1;
+  Tick(kLong);
+  EXPECT_EQ(Masters(kSharedMaster), "-111");
+  EXPECT_THAT(nodes_[3].announced, ElementsAre("10.0.0.0 10.0.0.1"));
+}
+
+TEST_F(RedisFailover, SentinelsThatHaveNeverMetAgree) {
+  broken_ = {0, 1};
+  Start(3, 3);
+  EXPECT_EQ(Masters(kSharedMaster), "000");
+}
+
+TEST_F(RedisFailover, AServerOnLocalhostIsNamedAsItsClientHasReachedIt) {
+  host_ = "localhost";
+  Start(1, 1);
+  for (const char* name : {"any", kSharedMaster}) {
+    EXPECT_EQ(nodes_[0].failover.Master(name, "10.0.0.9")->ToString(),
+              "10.0.0.9:6379");
+  }
 }
 
 TEST_F(RedisFailover, AGroupsOutageDropsNobodyWhileMostServersAreThere) {
