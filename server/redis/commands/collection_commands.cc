@@ -40,9 +40,9 @@ void ReplyWithSize(KeyContext& c, ValueType type) {
     c.reply().Count(all->size());
 }
 
-void ArrayReply::Finish(Reply& whole) {
-  whole.Array(count_);
-  whole.Encoded(Take());
+void ArrayReply::Finish() {
+  c_.reply().Array(count_);
+  c_.reply().Encoded(Take());
 }
 
 bool ReadCursor(const KeyContext& c, uint64_t* cursor) {

@@ -44,8 +44,8 @@ class ArrayReply : public Reply {
     count_ += members;
     return size() <= c_.reply().limit();
   }
-  void Finish() { Finish(c_.reply()); }
-  void Finish(Reply& whole);
+  size_t count() const { return count_; }
+  void Finish();
 
  private:
   const KeyContext& c_;

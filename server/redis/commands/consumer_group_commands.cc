@@ -78,24 +78,14 @@ void NoteConsumer(const KeyContext& c, const ConsumerGroup& group,
 }
 
 bool AddNewEntries(KeyContext& c, const StreamRead& read,
-                   const ConsumerGroup& group, Reply& reply) {
+                   const ConsumerGroup& group, ArrayReply& entries) {
   Collection& stream = group.stream();
   const std::string& consumer = c[read.group + 1];
   kv::GroupPosition state = group.state().value_or(kv::GroupPosition());
-  Collection::Span span = read.After(stream, state.last);
-  NoteConsumer(c, group, consumer, span.count > 0);
-  if (span.count == 0) return false;
-  span.count = read.AddEntries(c, reply, stream, span);
-  if (reply.size() > c.reply().limit()) return true;
-  uint64_t delivered = 0;
-  for (const StreamId id : group.IdsOf(span)) {
-    if (delivered > 0 && !c.HasRoomToWrite()) {
-      reply = Reply(reply.protocol(), reply.limit());
-      span.count = delivered;
-      AddStreamEntries(reply, stream, span, reply.limit());
-      break;
-    }
-    ++delivered;
+  const auto ids = read.AddEntries(c, entries, stream, state.last);
+  NoteConsumer(c, group, consumer, !ids.empty());
+  if (ids.empty()) return false;
+  for (const StreamId id : ids) {
     if (state.entries_read) ++*state.entries_read;
     state = {id, EntriesUpTo(stream, id, state.entries_read)};
     if (read.acknowledges &&
@@ -108,18 +98,15 @@ bool AddNewEntries(KeyContext& c, const StreamRead& read,
 }
 
 void AddHistory(KeyContext& c, const StreamRead& read,
-                const ConsumerGroup& group, StreamId after, Reply& reply) {
+                const ConsumerGroup& group, StreamId after,
+                ArrayReply& entries) {
   const std::string& consumer = c[read.group + 1];
   Collection::Span span = group.Pending(&consumer, after);
   const uint64_t passed =
-      std::min(span.count, group.Pending(&consumer, after, after).count);
-  const uint64_t count = std::min(span.count - passed, read.count);
-  ArrayReply entries(c);
-  for (uint64_t n = 0; n < count; ++n) {
-    const std::vector<StreamId> ids =
-        group.IdsOf({span.tree, span.first + passed + n, 1});
-    if (ids.empty()) break;  // a page is missing
-    const StreamId id = ids[0];
+      std::min(span.count,
+               group.Pending(&consumer, after, after).count + entries.count());
+  span = {span.tree, span.first + passed, span.count - passed};
+  for (const StreamId id : group.IdsOf(span, read.turn)) {
     if (const auto entry = FindStreamEntry(group.stream(), id)) {
       AddStreamEntry(entries, id.Order(), *entry);
       group.Deliver(id, {consumer, static_cast<uint64_t>(c.now_ms()),
@@ -132,8 +119,7 @@ void AddHistory(KeyContext& c, const StreamRead& read,
     if (!entries.Added() || !c.HasRoom(read.reply_bytes + entries.size()))
       break;
   }
-  entries.Finish(reply);
-  NoteConsumer(c, group, consumer, count > 0 || !group.SeenAt(consumer));
+  NoteConsumer(c, group, consumer, span.count > 0 || !group.SeenAt(consumer));
 }
 
 void RunXReadGroup(KeyContext& c) {
@@ -160,12 +146,12 @@ void RunXReadGroup(KeyContext& c) {
         sources.emplace_back(*group, std::nullopt).second;
     if (id != ">" && !ReadStreamId(c, id, &after.emplace())) return;
   }
-  read.Answer(c, [&](size_t n, Reply& reply) {
+  read.Answer(c, [&](size_t n, ArrayReply& entries) {
     const auto& [group, after] = sources[n - read.first];
-    if (after) AddHistory(c, read, group, *after, reply);
+    if (after) AddHistory(c, read, group, *after, entries);
     const bool is_cancelled =
         read.attempt != nullptr && read.attempt->cancelled;
-    return after || (!is_cancelled && AddNewEntries(c, read, group, reply));
+    return after || (!is_cancelled && AddNewEntries(c, read, group, entries));
   });
 }
 

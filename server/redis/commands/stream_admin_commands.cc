@@ -243,8 +243,7 @@ void DescribeStream(KeyContext& c) {
                StreamId::OfOrder(stream->OrderAt(0)).ToString());
   if (full) {
     reply.Bulk("entries");
-    AddStreamEntries(reply, *stream, {.count = std::min(most, stream->size())},
-                     reply.limit());
+    AddStreamEntries(reply, *stream, {.count = std::min(most, stream->size())});
     reply.Bulk("groups");
     reply.Array(groups.size());
     for (const ConsumerGroup& group : groups) AddFullGroup(reply, group, most);

@@ -2,7 +2,10 @@
 #include "server/redis/commands/stream_commands.h"
 
 #include <algorithm>
+#include <deque>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -19,6 +22,8 @@ constexpr absl::string_view kInvalidStreamId =
     "ERR Invalid stream ID specified as stream command argument";
 // With ~, Redis removes whole nodes of this size, and at most 100 of them.
 constexpr uint64_t kEntriesOfNode = 100;
+// To record so many deliveries takes less than half of any transaction.
+constexpr uint64_t kLongestTurn = 256;
 
 StreamId IdAfter(StreamId id) {
   return id.sequence == UINT64_MAX ? StreamId{id.ms + 1, 0}
@@ -235,8 +240,7 @@ void RunXRange(KeyContext& c) {
   AddStreamEntries(c.reply(), *stream,
                    {.first = kReverse ? last - taken : first,
                     .count = taken,
-                    .reverse = kReverse},
-                   c.reply().limit());
+                    .reverse = kReverse});
 }
 
 // Later attempts keep the ids that $ stood for in the first.
@@ -263,10 +267,12 @@ void RunXRead(KeyContext& c) {
     if (attempt != nullptr)
       attempt->arguments[n + read.streams] = after.ToString();
   }
-  read.Answer(c, [&](size_t n, Reply& reply) {
-    const auto [stream, after] = sources[n - read.first];
-    return stream != nullptr &&
-           read.AddEntries(c, reply, *stream, read.After(*stream, after)) > 0;
+  read.Answer(c, [&](size_t n, ArrayReply& entries) {
+    auto& [stream, after] = sources[n - read.first];
+    if (stream == nullptr) return false;
+    for (const StreamId id : read.AddEntries(c, entries, *stream, after))
+      after = id;
+    return entries.count() > 0;
   });
 }
 
@@ -307,12 +313,11 @@ void AddStreamEntry(Reply& reply, absl::string_view order,
   for (const absl::string_view word : words) reply.Bulk(word);
 }
 
-void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span,
-                      size_t max_bytes) {
+void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span) {
   reply.Array(span.count);
   stream.Visit(span, [&](absl::string_view order, absl::string_view entry) {
     AddStreamEntry(reply, order, entry);
-    return reply.size() <= max_bytes;
+    return !reply.overflowed();
   });
 }
 
@@ -360,48 +365,58 @@ bool StreamRead::Read(const KeyContext& c, bool of_group) {
   return true;
 }
 
-Collection::Span StreamRead::After(Collection& stream, StreamId id) const {
-  if (id.Order() >= stream.last_id()) return {.count = 0};
+std::vector<StreamId> StreamRead::AddEntries(const KeyContext& c,
+                                             ArrayReply& entries,
+                                             Collection& stream,
+                                             StreamId id) const {
+  std::vector<StreamId> ids;
+  if (id.Order() >= stream.last_id()) return ids;
   const uint64_t rank = stream.UpperBound(Collection::kMain, id.Order());
-  return {.first = rank, .count = std::min(count, stream.size() - rank)};
-}
-
-uint64_t StreamRead::AddEntries(const KeyContext& c, Reply& reply,
-                                Collection& stream,
-                                Collection::Span span) const {
-  ArrayReply entries(c);
-  uint64_t added = 0;
-  stream.Visit(span, [&](absl::string_view order, absl::string_view entry) {
-    AddStreamEntry(entries, order, entry);
-    ++added;
-    return entries.Added() && c.HasRoom(reply_bytes + entries.size());
-  });
-  entries.Finish(reply);
-  return added;
+  stream.Visit({.first = rank, .count = std::min(turn, stream.size() - rank)},
+               [&](absl::string_view order, absl::string_view entry) {
+                 AddStreamEntry(entries, order, entry);
+                 ids.push_back(StreamId::OfOrder(order));
+                 return entries.Added() &&
+                        c.HasRoom(reply_bytes + entries.size());
+               });
+  return ids;
 }
 
 void StreamRead::Answer(KeyContext& c,
-                        absl::FunctionRef<bool(size_t, Reply&)> add) {
-  Reply found(c.reply().protocol(), SIZE_MAX / 2);
-  size_t arrays = 0;
-  for (size_t n = first; n < end() && found.size() <= c.reply().limit(); ++n) {
-    Reply one(found.protocol(), found.limit());
-    if (!add(n, one)) continue;
-    ++arrays;
-    if (!found.IsResp3()) found.Array(2);
-    found.Bulk(c[n]);
-    found.Encoded(one.Take());
-    reply_bytes = found.size();
-    if (!c.HasRoom(reply_bytes)) break;
+                        absl::FunctionRef<bool(size_t, ArrayReply&)> add) {
+  // If a key is repeated, the order matters.
+  const std::set<absl::string_view> keys(&c[first], &c[end()]);
+  const bool shares = streams > 1 && keys.size() == streams;
+  std::map<size_t, ArrayReply> found;
+  std::deque<size_t> waiting(streams);
+  absl::c_iota(waiting, first);
+  for (; !waiting.empty(); waiting.pop_front()) {
+    const size_t n = waiting.front();
+    ArrayReply& entries = found.try_emplace(n, c).first->second;
+    const uint64_t had = entries.count();
+    turn = std::min({count - had, shares ? had + 1 : count, kLongestTurn});
+    reply_bytes -= entries.size();
+    if (!add(n, entries) && had == 0) {
+      found.erase(n);
+      continue;
+    }
+    reply_bytes += entries.size() + (had == 0 ? c[n].size() : 0);
+    if (reply_bytes > c.reply().limit() || !c.HasRoom(reply_bytes)) break;
+    if (entries.count() == had + turn && entries.count() < count)
+      waiting.insert(shares ? waiting.end() : waiting.begin() + 1, n);
   }
-  if (arrays > 0) {
-    found.IsResp3() ? c.reply().Map(arrays) : c.reply().Array(arrays);
-    return c.reply().Encoded(found.Take());
+  Reply& reply = c.reply();
+  if (found.empty()) {
+    for (size_t n = first; attempt != nullptr && n < end(); ++n)
+      attempt->awaited.push_back({c.Key(n), c.keys().VersionOf(c.Key(n))});
+    return reply.NullArray();
   }
-  for (size_t n = first; attempt != nullptr && n < end(); ++n) {
-    attempt->awaited.push_back({c.Key(n), c.keys().VersionOf(c.Key(n))});
+  reply.IsResp3() ? reply.Map(found.size()) : reply.Array(found.size());
+  for (auto& [n, entries] : found) {
+    if (!reply.IsResp3()) reply.Array(2);
+    reply.Bulk(c[n]);
+    entries.Finish();
   }
-  c.reply().NullArray();
 }
 
 absl::Span<const Command> StreamCommands() {

@@ -24,21 +24,19 @@ bool ReadIntervalEnd(const KeyContext& c, absl::string_view text, bool is_end,
 
 void AddStreamEntry(Reply& reply, absl::string_view order,
                     absl::string_view entry);
-void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span,
-                      size_t max_bytes);
+void AddStreamEntries(Reply& reply, Collection& stream, Collection::Span span);
 
 // The arguments of XREAD and XREADGROUP.
 struct StreamRead {
   bool Read(const KeyContext& c, bool of_group);
   size_t end() const { return first + streams; }
-  // The entries after this id.
-  Collection::Span After(Collection& stream, StreamId id) const;
-  // Adds an array of the first entries that fit, and returns their number.
-  uint64_t AddEntries(const KeyContext& c, Reply& reply, Collection& stream,
-                      Collection::Span span) const;
-  // Calls add(n, reply) for each key while there is room. That adds an array
-  // and returns true if it has one. If none has, the command awaits them all.
-  void Answer(KeyContext& c, absl::FunctionRef<bool(size_t, Reply&)> add);
+  // Adds the entries after `id` that fit into this turn, and returns their ids.
+  std::vector<StreamId> AddEntries(const KeyContext& c, ArrayReply& entries,
+                                   Collection& stream, StreamId id) const;
+  // The keys take turns while there is room. add(n, entries) adds the next
+  // entries of one, and returns false if it has nothing to report. If none has
+  // anything, the command awaits them all.
+  void Answer(KeyContext& c, absl::FunctionRef<bool(size_t, ArrayReply&)> add);
 
   uint64_t count = UINT64_MAX;
   Attempt* attempt = nullptr;  // if it may block
@@ -46,7 +44,8 @@ struct StreamRead {
   bool acknowledges = true;
   size_t first = 1;  // the argument with the first key
   size_t streams = 0;
-  size_t reply_bytes = 0;  // for the earlier keys
+  uint64_t turn = 0;       // the most entries that the current one may add
+  size_t reply_bytes = 0;  // of the other keys
 };
 
 }  // namespace kv739::redis

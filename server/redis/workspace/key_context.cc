@@ -100,16 +100,10 @@ bool KeyContext::HasRoom(size_t reply_bytes) const {
   const size_t used = reply_.size() + reply_bytes;
   const size_t read =
       keys().read_bytes() + std::min(kReadAheadBytes, most_read / 2);
-  const bool is_full =
-      used + kv::kMaxValueBytes + most / 64 > most || read > most_read;
+  const bool is_full = used + kv::kMaxValueBytes + most / 64 > most ||
+                       read > most_read || keys().IsHalfSpent();
   pass_.has_cut |= is_full;
-  return (!is_full || pass_.is_replay) && HasRoomToWrite();
-}
-
-bool KeyContext::HasRoomToWrite() const {
-  if (pass_.is_replay || !keys().IsHalfSpent()) return true;
-  pass_.has_cut = true;
-  return false;
+  return !is_full || pass_.is_replay;
 }
 
 bool KeyContext::Is(size_t n, absl::string_view word) const {

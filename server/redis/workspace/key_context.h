@@ -102,7 +102,6 @@ class KeyContext {
   // element that it gets. Whether one more element is sure to fit into the
   // limits, after `reply_bytes` that are not in reply() yet.
   bool HasRoom(size_t reply_bytes) const;
-  bool HasRoomToWrite() const;  // the same for an element that it has read
 
   // These reply with the error if they return false.
   bool CheckLevel(uint32_t level) const;

@@ -80,6 +80,31 @@ TEST_F(LimitsTest, AReplyThatFitsIsWhole) {
             35u);
 }
 
+TEST_F(LimitsTest, TheStreamsOfOneReadShareTheRoom) {
+  Fill();
+  Call({"XGROUP CREATE t g 0 MKSTREAM", "XGROUP CREATE u g 0 MKSTREAM",
+        "XADD u 99-7 f v"});
+  for (size_t n = 1; n <= kElements; ++n)
+    Call({absl::StrCat("XADD t ", 100 + n, "-7 f ", large_)});
+  const auto expect_all = [this](const std::string& line) {
+    EXPECT_THAT(IdsIn(Call({line})),
+                ::testing::IsSupersetOf({"5-7", "105-7", "99-7"}))
+        << line;
+  };
+  expect_all("XREAD STREAMS s t u 0 0 0");
+  expect_all("XREADGROUP GROUP g c STREAMS s t u > > >");
+  Call({"XREADGROUP GROUP g c STREAMS s >"});
+  expect_all("XREADGROUP GROUP g c COUNT 100 STREAMS s t u 0 0 0");
+  EXPECT_EQ(reported_, 0);
+}
+
+TEST_F(LimitsTest, ARepeatedStreamIsReadInTheOrderOfItsKeys) {
+  Call({"XGROUP CREATE s g 0 MKSTREAM", "XADD s 1-7 f v", "XADD s 2-7 f v",
+        "XADD s 3-7 f v"});
+  EXPECT_THAT(IdsIn(Call({"XREADGROUP GROUP g c COUNT 2 STREAMS s s > >"})),
+              ::testing::ElementsAre("1-7", "2-7", "3-7"));
+}
+
 TEST_F(LimitsTest, AGroupDeliversOnlyWhatItCanRecord) {
   constexpr size_t kEntries = 12'000;
   std::vector<std::string> lines = {"XGROUP CREATE s g 0 MKSTREAM"};
