@@ -217,8 +217,13 @@ void Session::Run(Pending next, bool doomed) {
     if (doomed) return Reject(command, DoomedError());
     return Queue(std::move(next));
   }
-  if (command->local != nullptr) {
-    if (absl::string_view(command->name) == "reset") {
+  const absl::string_view name = command->name;
+  if (command->Has(Command::kSubscription) ||
+      (client_.subscriptions() > 0 && client_.protocol == Protocol::kResp2 &&
+       name == "ping")) {
+    RunSubscription(std::move(next));
+  } else if (command->local != nullptr) {
+    if (name == "reset") {
       multi_ = {};
       UnsubscribeFromAll();
     }
@@ -227,10 +232,6 @@ void Session::Run(Pending next, bool doomed) {
       queue_.clear();
       queued_bytes_ = doomed_ = 0;
     }
-  } else if (command->Has(Command::kSubscription) ||
-             (client_.subscriptions() > 0 &&
-              client_.protocol == Protocol::kResp2)) {
-    RunSubscription(std::move(next));
   } else if (next.script && !next.script->ok()) {
     Answer(EncodeError(next.script->status().message()));
   } else if (doomed && (command->flags != 0 || command->on_keys == nullptr)) {

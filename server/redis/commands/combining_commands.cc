@@ -1,7 +1,6 @@
 // Unions, intersections and differences of sets and sorted sets.
 #include <algorithm>
 #include <cmath>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>

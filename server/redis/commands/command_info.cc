@@ -5,7 +5,6 @@
 #include <cstdlib>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
 #include "server/redis/commands/subcommand.h"
 #include "server/redis/commands/version.h"
 

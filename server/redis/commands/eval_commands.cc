@@ -1,7 +1,6 @@
 // EVAL and its variants, and the commands that a script calls. The session has
 // already found the script, and checked the number of keys.
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>

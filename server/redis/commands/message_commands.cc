@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/services.h"

@@ -85,14 +85,8 @@ void SentinelCommand(const LocalContext& context) {
 }
 
 void SentinelPing(const LocalContext& context) {
-  const bool has_text = context.arguments.size() > 1;
-  if (context.client.subscriptions() > 0 && !context.reply.IsResp3()) {
-    context.reply.Array(2);
-    context.reply.Bulk("pong");
-  } else if (!has_text) {
-    return context.reply.Status("PONG");
-  }
-  context.reply.Bulk(has_text ? context.arguments[1] : "");
+  if (context.arguments.size() == 1) return context.reply.Status("PONG");
+  context.reply.Bulk(context.arguments[1]);
 }
 
 void SentinelRole(const LocalContext& context) {
