@@ -194,6 +194,18 @@ class Backlog(fixture.Case):
         self.assertEqual(writer.read(), 0)
         self.assertEqual(operator.call("SCRIPT", "KILL").code, "NOTBUSY")
 
+    def test_one_kill_ends_a_script_whose_leader_has_moved(self) -> None:
+        self.start(servers.PATIENT.replace("10000", "60000"))
+        leader = self.cluster.leaders()[0]
+        old, new = (self.cluster.address((leader + n) % 3) for n in (0, 2))
+        client, operator = (self.connect((leader + 1) % 3) for _ in range(2))
+        client.send(resp.encode("EVAL", "redis.call('incr', KEYS[1]) while true do end", 1, "key"))
+        self.cluster.servers[old].says("has run for 5s")
+        self.cluster.kv739("leader", "move", "0", new)
+        wait_for("a kill", lambda: operator.call("SCRIPT", "KILL") == resp.OK)
+        self.assertIn("Script killed by user", client.read().text)
+        self.assertIsNone(client.call("GET", "key"))
+
     def test_a_limit_is_named_logged_and_counted(self) -> None:
         self.start("redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "
                    "script_memory_bytes: 8MiB}\n")

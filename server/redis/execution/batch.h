@@ -87,7 +87,8 @@ struct Batch {
   enum class Place : uint8_t { kUndecided, kForwarded, kDeclined, kHere };
   Place place = Place::kUndecided;
   std::optional<raft::GroupId> led_here;  // so it was not forwarded
-  bool has_connections = false;           // of this server, and is in a lane
+  absl::Duration forwarded_at = absl::InfiniteDuration();  // the first time
+  bool has_connections = false;  // of this server, and is in a lane
   std::shared_ptr<Turn> turn;
   std::shared_ptr<Turn> script_turn;
 

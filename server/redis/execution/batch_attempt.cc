@@ -58,9 +58,14 @@ void BatchAttempt::Evaluate() {
     if (!late) EvaluateOnPool(runner);
     backend->Post([this, self = std::move(self), late] {
       if (late) return Run();
+      const size_t n = evaluation_.replies.size();
+      if (evaluation_.deposed) {  // its sender will send it again, with its age
+        batch->jobs[n].owner->OnFailure(
+            {}, 0, kv::Failure(kv::Code::kUnknown, "the leader has changed"));
+        return End({Outcome::Kind::kReceiptRejected});
+      }
       // Not even a conflict may start a killed script again.
-      if (evaluation_.killed)
-        batch->jobs[evaluation_.replies.size()].reply = evaluation_.abort;
+      if (evaluation_.killed) batch->jobs[n].reply = evaluation_.abort;
       if (keys_.failed_read()) return OnFetchFailed();
       Deadlines::OnScriptTime(batch.get(), TakeTime());
       OnEvaluated();
@@ -233,9 +238,8 @@ void BatchAttempt::OnCommitted(TransactionOutcome outcome) {
     return End({Outcome::Kind::kDeferredStepRejected});
   }
   if (code == kv::Code::kValueTooLarge && batch->count == 1 &&
-      !std::exchange(batch->has_large_values, true)) {
+      !std::exchange(batch->has_large_values, true))
     return End({Outcome::Kind::kDeferredStepRejected});
-  }
   if (code != kv::Code::kOk) return EndWithFailure(std::move(outcome.failure));
   if (!outcome.result.succeeded) {
     return committer_.sent_receipts() && keys_.unconfirmed().empty()

@@ -53,14 +53,15 @@ void RemoteBatches::Start(const std::shared_ptr<RemoteOwner>& owner) {
       backend.dispatcher().Authenticate(sender);
     });
   }
-  if (jobs.empty() || jobs.size() > kMaxBatchJobs || !in.done() ||
+  if (jobs.empty() || jobs.size() > kMaxBatchJobs ||
+      !(in.done() || (in.Varint(&owner->age_seconds) && in.done())) ||
       jobs.front().first_key != request.key) {
     return owner->Reject(kv::Code::kInvalidArgument, "malformed Redis batch");
   }
   if (header.settings != services_.options.settings) {
     return owner->Answer({BatchOutcome::End::kOtherSettings});
   }
-  owner->set_server_id(header.server_id);
+  owner->server_id = header.server_id;
   absl::Duration time = services_.options.timeout;
   if (request.deadline_nanos != UINT64_MAX) {
     time = absl::Nanoseconds(request.Elapsed(request.deadline_nanos));

@@ -42,7 +42,7 @@ void RemoteOwner::AddReceipt(const Answers& answers,
   };
   if (absl::c_none_of(steps, publishes)) return;
   std::string page =
-      kv::PageKey(kv::kMessagesOwner, kv::kMessagesId, server_id_);
+      kv::PageKey(kv::kMessagesOwner, kv::kMessagesId, server_id);
   if (absl::c_none_of(
           steps, [&page](const kv::Step& step) { return step.key == page; })) {
     steps.push_back({kv::Action::kPut, std::move(page)});

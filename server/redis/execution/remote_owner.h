@@ -19,7 +19,8 @@
 
 namespace kv739::redis {
 
-// The request's value. The jobs follow.
+// The request's value. The jobs follow, and from feature level 14, their age in
+// seconds unless it is 0.
 struct BatchHeader {
   std::string settings;    // of EngineOptions
   bool is_shared = false;  // by connections, which can still be tried alone
@@ -67,10 +68,12 @@ class RemoteOwner final : public JobOwner {
   ~RemoteOwner() override;
 
   server::Operation& request() { return request_; }
-  void set_server_id(uint64_t id) { server_id_ = id; }  // of the sender
+  uint64_t server_id = 0;  // of the sender
+  uint64_t age_seconds = 0;
 
   Terms terms() const override {
-    return {kv::kMaxReceiptBytes, /*has_receipts=*/true, request_.group};
+    return {kv::kMaxReceiptBytes, /*has_receipts=*/true, request_.group,
+            absl::Seconds(age_seconds)};
   }
   void AddReceipt(const Answers& answers,
                   kv::Transaction* commit) const override;
@@ -94,7 +97,6 @@ class RemoteOwner final : public JobOwner {
 
   server::Operation request_;
   const OnEnd on_end_;
-  uint64_t server_id_ = 0;
   bool ended_ = false;
 };
 

@@ -9,6 +9,7 @@
 #include "raft/probe.h"
 #include "server/redis/execution/remote_owner.h"
 #include "server/redis/execution/requests.h"
+#include "server/redis/messages/records.h"
 
 namespace kv739::redis {
 namespace {
@@ -81,6 +82,11 @@ void Router::Forward(BatchPtr batch, OnOutcome done) {
     }
     batch->Halve();
   }
+  const absl::Duration now = backend_->MonotonicTime();
+  batch->forwarded_at = std::min(batch->forwarded_at, now);
+  const int64_t age = absl::ToInt64Seconds(now - batch->forwarded_at);
+  if (age > 0 && options_.HasLevel(kScriptKillLevel))
+    kv::AppendVarint(&request.value, age);
   request.needs_outcome = MayPop(*batch);
   const absl::Duration time_left =
       TimeLeft(*backend_, Deadlines::Earliest(*batch));

@@ -4,7 +4,6 @@
 #include <memory>
 #include <optional>
 #include <utility>
-#include <variant>
 
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
@@ -18,12 +17,16 @@
 #include "server/redis/messages/records.h"
 #include "server/redis/protocol/reply_reader.h"
 #include "server/redis/script/script_messages.h"
+#include "server/redis/workspace/job_owner.h"
 
 namespace kv739::redis {
 namespace {
 
+constexpr char kKilled[] = "ERR Script killed by user with SCRIPT KILL";
 // As busy-reply-threshold in Redis.
 constexpr absl::Duration kLongScriptTime = absl::Seconds(5);
+// A job that is sent again may only have waited for a long one.
+constexpr absl::Duration kShortScriptTime = absl::Milliseconds(100);
 
 void AppendSentKey(const std::string& key, const KeyState& state,
                    std::string* out) {
@@ -83,19 +86,15 @@ class ScriptBatch {
           return OnMessage(kind, payload);
         },
         [this] { return MayRun(); });
-    if (!EndJob()) {
-      pass_.rest.reset();
-      return {
-          .replies = std::move(evaluation_.replies),
-          .abort = EncodeError("ERR Script killed by user with SCRIPT KILL"),
-          .killed = true};
-    }
-    if (status.ok()) return std::move(evaluation_);
+    const bool killed = !EndJob();
+    if (status.ok() && !killed) return std::move(evaluation_);
     if (evaluation_.replies.size() == jobs_.size())
       evaluation_.replies.pop_back();
     pass_.rest.reset();
     Evaluation failed{.replies = std::move(evaluation_.replies),
-                      .abort = EncodeError(status.message())};
+                      .abort = EncodeError(killed ? kKilled : status.message()),
+                      .killed = killed,
+                      .deposed = !killed && evaluation_.deposed};
     if (absl::IsDeadlineExceeded(status)) failed.limit = Limit::kTime;
     if (absl::IsResourceExhausted(status)) failed.limit = Limit::kMemory;
     return failed;
@@ -108,13 +107,20 @@ class ScriptBatch {
     return n < jobs_.size() ? &jobs_[n] : nullptr;
   }
 
-  // Once the current job is long, this logs it and lets SCRIPT KILL find it.
+  // Once the current job is long, this logs it and lets SCRIPT KILL find it. A
+  // former leader stops its copy, so that a kill never ends the wrong one.
   bool MayRun() {
-    if (long_ != nullptr) return long_->state != LongScript::kKilled;
     if (services_ == nullptr || job() == nullptr) return true;
+    const JobOwner::Terms terms = job()->owner->terms();
     const absl::Duration now = pass_.backend->MonotonicTime();
     began_ = std::min(began_, now);
-    if (now - began_ < kLongScriptTime) return true;
+    if (now - began_ < kShortScriptTime) return true;
+    const auto& leads = pass_.options->leads;
+    evaluation_.deposed |=
+        terms.has_receipts && leads && !leads(*terms.led_here);
+    if (evaluation_.deposed) return false;
+    if (long_ != nullptr) return long_->state != LongScript::kKilled;
+    if (now - began_ + terms.age < kLongScriptTime) return true;
     const server::Requester& client = job()->identity->sender.requester;
     long_ = std::make_shared<LongScript>();
     long_->user = UserOf(*job()->identity);

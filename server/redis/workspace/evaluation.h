@@ -28,6 +28,7 @@ struct Evaluation {
   bool overflowed = false;  // with `abort`: the reason is the size of its reply
   bool may_run_alone = false;  // with `abort`: only the first job gets it
   bool killed = false;         // with `abort`
+  bool deposed = false;        // with `abort`: the next leader must run it
   std::optional<Limit> limit;  // with `abort`
   std::optional<kv::Transaction> transaction;  // if a pool has made it
 };

@@ -30,6 +30,7 @@ class JobOwner {
     // return, the owner can learn the outcome of a commit that timed out.
     bool has_receipts = false;
     std::optional<raft::GroupId> led_here;  // this server leads that group
+    absl::Duration age;  // since the jobs were first sent to a leader
   };
   // The replies to the owner's first jobs.
   struct Answers {
