@@ -3,6 +3,7 @@
 
 import hashlib
 import itertools
+import select
 import threading
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -202,9 +203,11 @@ class Backlog(fixture.Case):
         client.send(resp.encode("EVAL", "redis.call('incr', KEYS[1]) while true do end", 1, "key"))
         self.cluster.servers[old].says("has run for 5s")
         self.cluster.kv739("leader", "move", "0", new)
-        wait_for("a kill", lambda: operator.call("SCRIPT", "KILL") == resp.OK)
+        # A server that has only just begun to listen may kill without being counted.
+        wait_for("a kill", lambda: operator.call("SCRIPT", "KILL") == resp.OK
+                 or select.select([client.socket], [], [], 0)[0])
         self.assertIn("Script killed by user", client.read().text)
-        self.assertIsNone(client.call("GET", "key"))
+        self.assertEqual(client.call("EXISTS", "key"), 0)
 
     def test_a_limit_is_named_logged_and_counted(self) -> None:
         self.start("redis: {transaction_bytes: 16MiB, script_timeout_ms: 500, "

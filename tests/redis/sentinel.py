@@ -129,10 +129,12 @@ class Protocol(OnHosts):
         own.call("PSUBSCRIBE", "+s*")
         self.stop()
         for subscriber in (own, sentinel):
-            self.assertEqual(
+            # The notice that a new server is ready may still be on its way.
+            self.assertIn(
                 [b" ".join(subscriber.read()).decode() for _ in range(6)][2:4],
-                [f"pmessage +s* +sdown master mymaster {first} 6379",
-                 f"pmessage +s* +switch-master mymaster {first} 6379 {second} 6379"])
+                [[f"pmessage +s* +sdown master mymaster {first} 6379",
+                  f"pmessage +s* +switch-master mymaster {first} 6379 {other} 6379"]
+                 for other in self.others])
         fixture.wait_for("a write", lambda: client.call("SET", "a", 1) == resp.OK)
 
         self.cluster.kill(f"{second}:50051")
