@@ -380,7 +380,12 @@ void Disaster::CheckKeys() {
       if (found[key] < expected.version &&
           !(expected.may_be_released &&
             absl::c_binary_search(report_.lost_slots, world_.SlotOf(key)))) {
-        Fail(absl::StrCat("a survivor had a later version of ", key));
+        Fail(absl::StrCat(
+            "a survivor had a later version of ", key, " in slot ",
+            world_.SlotOf(key), ": ", expected.version, " and not ", found[key],
+            absl::c_binary_search(report_.lost_slots, world_.SlotOf(key))
+                ? "; the slot is lost"
+                : ""));
       }
     }
     return "";
