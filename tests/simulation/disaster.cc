@@ -240,13 +240,17 @@ void Disaster::NoteWhatSurvives() {
       kv::StoredValue value;
       const kv::Slot slot = world_.SlotOf(key);
       if (!held[slot] || !view->Get(data_key, &record).value_or(false) ||
-          !kv::DecodeValueRecord(data_key, record, &value) ||
-          value.version <= expected_[key].version) {
+          !kv::DecodeValueRecord(data_key, record, &value)) {
         continue;
       }
-      expected_[key] = {value.version,
-                        (table != nullptr && !table->served[slot]) ||
-                            replica->applied() < replica->core().last_index()};
+      Expected& expected = expected_[key];
+      const bool fenced = table != nullptr && !table->served[slot];
+      const bool behind = replica->applied() < replica->core().last_index();
+      if (!(fenced && behind))
+        expected.kept = std::max(expected.kept, value.version);
+      if (value.version <= expected.version) continue;
+      expected.version = value.version;
+      expected.may_be_released = fenced || behind;
     }
   }
 }
@@ -378,6 +382,7 @@ void Disaster::CheckKeys() {
     for (const auto& [key, expected] : expected_) {
       if (!found.contains(key)) return "nobody serves " + key;
       if (found[key] < expected.version &&
+          (expected.kept == 0 || found[key] < expected.kept) &&
           !(expected.may_be_released &&
             absl::c_binary_search(report_.lost_slots, world_.SlotOf(key)))) {
         Fail(absl::StrCat(

@@ -58,6 +58,10 @@ class Disaster {
   struct Expected {
     kv::Version version = 0;
     bool may_be_released = false;  // to a move whose destination lost it
+    // The latest, without fenced copies that their log may be about to release.
+    // The destination may still have this one from before it gave the slot
+    // away.
+    kv::Version kept = 0;
   };
 
   void Fail(const std::string& what);
