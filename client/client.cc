@@ -49,6 +49,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
   chosen.seed = Seed();
   chosen.zone = options.zone;
   chosen.key_namespace = options.key_namespace;
+  chosen.view = options.view;
   chosen.inside_server = options.local_link != nullptr;
   if (options.connect_timeout_ms >= 0) {
     chosen.connect_timeout = options.connect_timeout_ms * kMillisecond;
@@ -124,6 +125,18 @@ Client::~Client() = default;
 std::unique_ptr<Client> Client::Make(kv::ClusterMap map,
                                      const Options& options) {
   return std::unique_ptr<Client>(new Client(std::move(map), options));
+}
+
+std::unique_ptr<Client> Client::ForView(uint64_t token) {
+  Options options = options_;
+  options.view = token;
+  std::unique_ptr<Client> client = Make(file_map_, options);
+  std::unique_lock lock(mutex_);
+  Router router = engine_.router();
+  lock.unlock();
+  const std::lock_guard other(client->mutex_);
+  client->engine_.Inherit(std::move(router));
+  return client;
 }
 
 std::string Client::ExportReadToken() {

@@ -88,6 +88,7 @@ class Client final : public Runtime, private Link::Owner {
     int connect_timeout_ms = -1;
     std::string zone;           // as in Engine::Options
     std::string key_namespace;  // the same
+    uint64_t view = 0;          // the same
     ServerLink::Security security;
     // The source of the servers, if that is DNS.
     std::optional<kv::DnsName> dns;
@@ -100,6 +101,9 @@ class Client final : public Runtime, private Link::Owner {
 
   static std::unique_ptr<Client> Make(kv::ClusterMap map,
                                       const Options& options);
+  // Another client with the same options, whose reads use the view.
+  std::unique_ptr<Client> ForView(uint64_t token);
+  uint64_t view() const { return options_.view; }
   // Close() must have returned.
   ~Client() override;
   Client(const Client&) = delete;

@@ -85,6 +85,7 @@ int Engine::Submit(OperationPtr operation, Instant now) {
   if (options_.connect_timeout != kNever) {
     operation->connect_by = now + options_.connect_timeout;
   }
+  if (options_.view != 0 && !EnterView(operation)) return KV739_OK;
   if (!options_.key_namespace.empty() && !operation->has_full_keys) {
     EnterNamespace(operation);
   } else if (NeedsFirstMap(operation->request)) {
@@ -96,7 +97,10 @@ int Engine::Submit(OperationPtr operation, Instant now) {
 }
 
 void Engine::Route(const OperationPtr& operation) {
-  FindSlot(operation.get());
+  if (operation->request.InView()) [[unlikely]] {
+    return RouteInView(operation);
+  }
+  FindSlot(router_.map(), operation.get());
   kv::Request& request = operation->mutable_request();
   if (request.at_least) [[unlikely]] {
     const ReadToken::Floor floor =
@@ -110,15 +114,14 @@ void Engine::Route(const OperationPtr& operation) {
   Begin(operation);
 }
 
-void Engine::FindSlot(Operation* operation) const {
+void Engine::FindSlot(const kv::ClusterMap& map, Operation* operation) {
   const kv::Request& request = operation->request;
-  const kv::SlotFunction function = router_.map().slot_function;
+  const kv::SlotFunction function = map.slot_function;
   operation->function = function;
   operation->slot =
       !request.IsScan()
           ? kv::SlotOf(function, request.key)
-          : kv::FirstSlotOfScan(router_.map(),
-                                static_cast<kv::Slot>(request.scan->slot),
+          : kv::FirstSlotOfScan(map, static_cast<kv::Slot>(request.scan->slot),
                                 request.scan->from);
 }
 
@@ -127,7 +130,7 @@ void Engine::FindSlot(Operation* operation) const {
 void Engine::Begin(const OperationPtr& operation) {
   const kv::Request& request = operation->request;
   const bool bound = operation->for_engine || operation->IsCallersSession() ||
-                     request.to_group;
+                     request.to_group || request.InView();
   operation->group = bound ? request.group : router_.GroupOf(operation->slot);
   operation->free_tries =
       static_cast<uint32_t>(router_.MemberCount(operation->group));
@@ -161,6 +164,7 @@ bool Engine::Settle(const OperationPtr& operation) {
     return false;
   }
   if (operation->IsCallersSession()) return true;
+  if (operation->view != nullptr) return SettleInView(operation);
   if (operation->request.to_group) {
     if (!GroupIsClosed(router_, operation->request, operation->is_part))
       return true;
@@ -170,7 +174,7 @@ bool Engine::Settle(const OperationPtr& operation) {
     return false;
   }
   if (operation->function != router_.map().slot_function) [[unlikely]] {
-    FindSlot(operation.get());
+    FindSlot(router_.map(), operation.get());
   }
   operation->group = router_.GroupOf(operation->slot);
   if (!operation->request.IsWrite()) return true;
@@ -480,8 +484,11 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
   for (size_t n = 0; n < router_.MemberCount(operation->group); ++n) {
     reached |= router_.health(*router_.Member(operation->group, n)).hangs();
   }
+  const bool of_view = operation->request.action == kv::Action::kView ||
+                       operation->request.InView();
   FinishFailed(
-      operation, reached ? kv::Code::kTimeout : kv::Code::kUnavailable,
+      operation,
+      reached && !of_view ? kv::Code::kTimeout : kv::Code::kUnavailable,
       absl::StrCat(reached ? "deadline exceeded, nothing took effect"
                            : "no server could be reached before the deadline",
                    why));

@@ -40,6 +40,7 @@
 // A get with `at_least` is a session read. The engine raises that number to
 // what its ReadToken says, asks any replica, and after a rejection the leader.
 // A range becomes one request for each group (range_merge.h).
+// A read InView() goes by that view's list of slots (engine_views.cc).
 //
 // Until the first server was connected, all that are known share the time that
 // there is for this, and an operation ends when it is over. Afterwards servers
@@ -131,6 +132,7 @@ class Engine {
     bool inside_server = false;
     // The name of the namespace that all keys are in (key_scope.h), or "".
     std::string key_namespace = {};
+    uint64_t view = 0;  // the token of the view that all reads use
   };
   Engine(kv::ClusterMap map, const Options& options);
 
@@ -179,6 +181,12 @@ class Engine {
   void LearnLeader(raft::GroupId group, absl::string_view address) {
     if (const auto node = router_.Find(address))
       router_.Succeeded(group, *node);
+  }
+  // Before any other call: takes what another client knows of the cluster.
+  void Inherit(Router router) {
+    router_ = std::move(router);
+    for (NodeIndex node = 0; node < router_.node_count(); ++node)
+      router_.health(node) = {};
   }
   // As Router::SetFileMap().
   void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
@@ -241,8 +249,7 @@ class Engine {
   // The course of one operation (engine.cc).
   // Starts an operation whose keys are complete.
   void Route(const OperationPtr& operation);
-  // As the map at hand says.
-  void FindSlot(Operation* operation) const;
+  static void FindSlot(const kv::ClusterMap& map, Operation* operation);
   void Begin(const OperationPtr& operation);
   void BeginWrite(const OperationPtr& operation);
   bool Settle(const OperationPtr& operation);
@@ -317,6 +324,14 @@ class Engine {
   void BeginRound(const OperationPtr& range);
   void OnPartFinished(const OperationPtr& part);
   void EndRound(const OperationPtr& range);
+
+  // Views (engine_views.cc).
+  bool EnterView(const OperationPtr& operation);
+  void RouteInView(const OperationPtr& read);
+  void OnViewSlots(const OperationPtr& question);
+  bool SettleInView(const OperationPtr& read);
+  // `node` lacks the view. False if all other members of the group do too.
+  bool OthersMayHaveView(Operation* read, NodeIndex node, uint64_t map_epoch);
 
   // Operations that wait for a map: for the prefix of the client's namespace,
   // for zones, or for the slot function (engine_first_map.cc).
@@ -400,6 +415,11 @@ class Engine {
   int maps_without_prefix_ = 0;
   std::vector<OperationPtr> awaiting_map_;
   int failed_first_maps_ = 0;
+  struct KnownView {
+    std::shared_ptr<const kv::ClusterMap> map;  // only its slots
+    std::vector<OperationPtr> waiting;          // for that map
+  };
+  std::map<uint64_t, KnownView> views_;  // by id
   size_t reader_turn_ = 0;
   size_t reads_of_turn_ = 0;
   int log_level_ = 0;

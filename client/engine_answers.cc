@@ -104,7 +104,8 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   const bool behind =
       operation->request.at_least && (answer.code == kv::Code::kNotLeader ||
                                       answer.code == kv::Code::kWrongGroup);
-  if (operation->request.stale && !behind) router_.health(node).Suspect(now_);
+  if (operation->request.stale && !behind && answer.code != kv::Code::kGone)
+    router_.health(node).Suspect(now_);
   if (behind && !std::exchange(operation->needs_leader, true)) {
     answer.code = kv::Code::kNotLeader;
   }
@@ -211,11 +212,27 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
       if (answer.settled && operation->IsCallersSession()) break;
       OnWrongGroup(operation, node, answer.map_epoch);
       return;
+    case kv::Code::kGone:
+      if (operation->view == nullptr ||
+          !OthersMayHaveView(operation.get(), node, answer.map_epoch)) {
+        break;
+      }
+      return Retry(operation, false);
     case kv::Code::kUnavailable:
-      router_.Failed(operation->group, node, now_);
+      if (answer.subcode == kv::Subcode::kCutMustWait) {
+        operation->free_tries = 0;
+      } else {
+        router_.Failed(operation->group, node, now_);
+      }
       Retry(operation, false);
       return;
     case kv::Code::kOverloaded:
+      // Only the holders of views can make room for another one.
+      if (operation->request.action == kv::Action::kView &&
+          operation->view == nullptr) {
+        break;
+      }
+      [[fallthrough]];
     case kv::Code::kUnknown:
       // The server that runs it enforces its own limits. If that server hangs
       // next, there must be time to ask its successor. The longer the batch has
@@ -291,7 +308,8 @@ void Engine::OnWrongGroup(const OperationPtr& operation, NodeIndex node,
   const uint64_t newer = std::max(map_epoch, router_.epoch() + 1);
   const bool given =
       operation->request.IsWrite() && operation->IsCallersSession();
-  if (InDoubt(*operation) || given || operation->request.to_group) {
+  if (InDoubt(*operation) || given || operation->request.to_group ||
+      operation->view != nullptr) {
     // Only the second: the group would have settled it.
     map_fetcher_.WantEpoch(newer);
     router_.Failed(operation->group, node, now_);

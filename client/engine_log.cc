@@ -53,6 +53,8 @@ std::optional<NodeIndex> Engine::Reader(const OperationPtr& read) {
          --left, ++reader_turn_) {
       const auto node = router_.Member(group, reader_turn_);
       if (in_zone && router_.ZoneOf(*node) != options_.zone) continue;
+      if (read->view && std::ranges::count(read->view->lacking, *node) > 0)
+        continue;
       ServerHealth& health = router_.health(*node);
       if (health.state() == ServerHealth::State::kUp) return node;
       // Waiting for a server that is still frozen would cost a timeout.

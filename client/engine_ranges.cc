@@ -10,11 +10,15 @@ namespace kv739::client {
 void Engine::BeginRound(const OperationPtr& range) {
   timers_.Disarm(range.get());
   range->phase = Phase::kTrying;
-  for (kv::Request& request : range->merge->BeginRound(router_.map())) {
+  const kv::ClusterMap& map = range->view ? *range->view->map : router_.map();
+  for (kv::Request& request : range->merge->BeginRound(map)) {
+    request.options = range->request.options;
     const auto part = std::make_shared<Operation>(std::move(request));
     part->requester = range->requester;
     part->deadline = range->deadline;
     part->connect_by = range->connect_by;
+    if (range->view)
+      part->view = std::make_unique<Operation::View>(*range->view);
     part->is_part = true;
     part->whole = range;
     range->parts.push_back(part);
@@ -26,6 +30,7 @@ void Engine::BeginRound(const OperationPtr& range) {
 }
 
 void Engine::OnPartFinished(const OperationPtr& part) {
+  if (part->request.action == kv::Action::kView) return OnViewSlots(part);
   const OperationPtr range = std::exchange(part->whole, nullptr);
   if (range->phase == Phase::kDone) return;
   std::erase(range->parts, part);

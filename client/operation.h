@@ -18,6 +18,7 @@
 #include "client/read_token.h"
 #include "client/timer_wheel.h"
 #include "kv/base/types.h"
+#include "kv/cluster/cluster_map.h"
 #include "kv/request/request.h"
 #include "raft/types.h"
 
@@ -82,6 +83,12 @@ class Operation {
            (request.action == kv::Action::kOpenSession && !for_engine);
   }
 
+  // A forwarding server passes on whose session or view it is.
+  bool NamesCaller() const {
+    return IsCallersSession() ||
+           (request.action == kv::Action::kView && !request.InView());
+  }
+
   // Only before it is submitted.
   kv::Request& mutable_request() { return own_request; }
 
@@ -123,6 +130,12 @@ class Operation {
   // Of such a part. It has its range until it ends.
   bool is_part = false;
   std::shared_ptr<Operation> whole;
+  // Of a read InView().
+  struct View {
+    std::shared_ptr<const kv::ClusterMap> map;
+    std::vector<NodeIndex> lacking;  // the members that do not have it
+  };
+  std::unique_ptr<View> view;
   bool for_engine = false;  // opens one of the engine's own sessions
   bool opens_for_batches = false;
   Phase phase = Phase::kNew;

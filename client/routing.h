@@ -172,7 +172,7 @@ class Router {
   absl::flat_hash_map<NodeIndex, Said> said_;
   std::vector<uint64_t> left_generations_;  // the latest kMaxLeftGenerations
   std::vector<NodeIndex> sources_;
-  const uint64_t seed_;
+  uint64_t seed_;
   size_t map_turn_ = 0;
   std::vector<std::shared_ptr<const std::string>> addresses_;
   std::vector<ServerHealth> health_;  // one for each address

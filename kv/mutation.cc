@@ -91,6 +91,7 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kBackup:
     case Action::kQueue:
     case Action::kAwait:
+    case Action::kView:
     case Action::kRedisBatch:
     case Action::kOpenSession:
     case Action::kScan:

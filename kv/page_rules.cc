@@ -16,6 +16,7 @@ absl::Status PageRules::Read(const View& view, raft::GroupId group,
       ReadClock(view, group, raft::Index(1));
   if (!clock.ok() || !clock->set_at) return clock.status();
   clock_ = clock->now;
+  in_view_ = request.in_view;
   time_ = {std::max(request.now, clock_), request.passes_intents};
   absl::Status status = open_.emplace(group).Restore(view);
   if (!status.ok() || (!clock->has_expiries && open_->intents().empty())) {
@@ -37,6 +38,9 @@ absl::Status PageRules::Read(const View& view, raft::GroupId group,
 Visibility PageRules::Of(uint32_t slot, absl::string_view key,
                          const StoredValue& value) const {
   if (value.expiry == 0 || !open_) return Visibility::kVisible;
+  // The transaction may still renew the key, and a view cannot wait for it.
+  if (in_view_ && open_->intents().Blocks({key, true}))
+    return Visibility::kVisible;
   return VisibilityOf(key, value, open_->intents(),
                       SlotClock(table_.get(), static_cast<Slot>(slot), clock_),
                       {ClockOf(slot), time_.passes_intents});

@@ -33,13 +33,13 @@ class PageRules {
                 const StoredValue& value) const;
   ScanPage::Entry EntryOf(uint32_t slot, absl::string_view key,
                           const StoredValue& value, bool keys_only) const;
-
- private:
   Millis ClockOf(uint32_t slot) const {
     return SlotClock(table_.get(), static_cast<Slot>(slot), time_.now);
   }
 
+ private:
   Millis clock_ = 0;
+  bool in_view_ = false;
   ReadTime time_;
   std::optional<OpenTransactions> open_;
   std::shared_ptr<const SlotTable> table_;  // if there are expiries or intents

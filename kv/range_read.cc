@@ -13,6 +13,7 @@
 #include "kv/request/range.h"
 #include "kv/scan.h"
 #include "kv/slots/slot_page.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -200,6 +201,10 @@ absl::Status RangeRead::ReadAhead() {
     if (wanted > 0)
       reads.push_back({{next.data_key, HashKey(next.data_key)}, &next.record});
   } while (ahead_.size() < wanted);
+  // A later value may have a version that is older than a client's view: that
+  // of a transaction's Prepare, or one that a touch has kept.
+  if (request_.in_view && !KV739_PLANTED(F2_range_reads_the_live_store))
+    reads.clear();
   if (!reads.empty()) engine_.ReadTogether(absl::MakeSpan(reads));
   for (size_t n = 0; n < reads.size(); ++n) {
     ahead_[n].has_record = reads[n].done && reads[n].found;

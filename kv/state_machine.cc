@@ -362,7 +362,10 @@ class StateMachineImpl : public StateMachine {
   absl::Status ApplyCommand(const Command& command, PendingWrites::Item* item,
                             LogPosition entry, ApplyResult* result) {
     const raft::Index index = entry.index;
-    if (IsTimed(command.op)) keys_.SetClock(command.now, index);
+    if (IsTimed(command.op) &&
+        !(KV739_PLANTED(F2_view_leaves_the_clock) && command.op == Op::kView)) {
+      keys_.SetClock(command.now, index);
+    }
     if (command.op == Op::kControl) return ApplyControl(command, entry, result);
     sessions_->set_drops_answers(keys_.level() >= kBudgetLevel);
     if (command.op == Op::kOpenSession) {
@@ -378,7 +381,7 @@ class StateMachineImpl : public StateMachine {
       return absl::OkStatus();
     }
     if (command.op == Op::kAudit) return absl::OkStatus();
-    if (command.op == Op::kCountKeys) {
+    if (command.op == Op::kCountKeys || command.op == Op::kView) {
       result->old_value = std::string(command.value);
       return absl::OkStatus();
     }

@@ -140,6 +140,7 @@ void kv739_close(kv739_client* client) {
     // left where it is.
     new std::shared_ptr<kv739::client::Client>(std::move(client->client));
   } else {
+    if (client->holds_view) CloseView(client->client.get());
     client->client->Close();
   }
   delete client;

@@ -70,7 +70,8 @@ const char* kv739_strerror(int code) {
     case KV739_E_REFUSED:
       return "request rejected by the cluster";
     case KV739_E_GONE:
-      return "the events of the watch are no longer stored";
+      return "the events of the watch are no longer stored, or the view is "
+             "lost";
     default:
       return "unknown error code";
   }

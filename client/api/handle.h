@@ -22,6 +22,7 @@
 // that it still uses.
 struct kv739_client {
   std::shared_ptr<kv739::client::Client> client;
+  bool holds_view = false;  // it renews and closes Client::view()
 };
 
 namespace kv739::client {
@@ -62,6 +63,9 @@ int Start(Client* client, const std::shared_ptr<Operation>& operation,
 // Runs a request to its end, which may be an error.
 std::shared_ptr<Operation> RunSync(Client* client, kv::Request&& request,
                                    int timeout_ms);
+
+// Waits a moment for it. If it fails, the view ends with its time to live.
+void CloseView(Client* client);
 
 // Die, Start or Leave of a client.
 using ServerCall =

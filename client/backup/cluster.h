@@ -72,6 +72,7 @@ class Cluster {
   // a stop request.
   absl::Status Wait(uint64_t until);
   absl::Status Sleep(uint64_t ms);
+  absl::Status Await(const Call& call);
   absl::StatusOr<kv::Result> Execute(const kv::Request& request);
 
   // One attempt in each group, all at the same time.
@@ -89,7 +90,6 @@ class Cluster {
 
  private:
   void Receive(uint64_t until);
-  absl::Status Await(const Call& call);
 
   Environment& environment_;
   const uint64_t patience_ms_;

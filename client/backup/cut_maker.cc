@@ -3,33 +3,15 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/algorithm/container.h"
-#include "absl/strings/str_cat.h"
+#include "kv/request/view.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
 
-using CutStep = kv::CutRound::Round;
-
-constexpr uint64_t kShortestPauseMs = 20;
-// A pause has three round trips, and waits for a commit or two.
-constexpr uint64_t kRoundTripsOfPause = 6;
-constexpr uint64_t kRetryCutMs = 100;
-// Attempts block while a group is down, and the others' events must be read.
-constexpr uint64_t kRetryWhileDownMs = 2000;
-
 absl::Status KeysAreClosed() {
   return absl::UnavailableError(
       "keys are closed until a restore ends; see `kv739 status`");
-}
-
-Cut CutOf(const Cluster::Answers& answers, uint64_t unix_ms) {
-  Cut cut{unix_ms};
-  for (const auto& [group, answer] : answers) {
-    cut.groups[group] = answer->cut.value_or(kv::GroupCut());
-  }
-  return cut;
 }
 
 }  // namespace
@@ -57,65 +39,33 @@ absl::StatusOr<Cut> CutMaker::Make(
 absl::StatusOr<Cut> CutMaker::Try(
     const std::optional<kv::ChecksumScope>& checksum, bool for_point) {
   if (KV739_PLANTED(B7_point_of_closed_keys)) for_point = false;
-  const absl::StatusOr<Groups> groups = Probe(for_point);
-  const kv::CutRound round{.id = cluster_.environment().Random(),
-                           .checksum = checksum};
-  absl::StatusOr<Cut> cut = !groups.ok() ? groups.status()
-                            : facts_.groups.size() > 1
-                                ? CutTogether(*groups, round)
-                                : CutAlone(round);
-  if (cut.ok() && !cut->CoversAllSlots() &&
-      !KV739_PLANTED(G5_cover_not_checked)) {
-    cut = absl::UnavailableError("a slot is being moved");
-  }
+  const absl::Status described = Describe(for_point);
+  absl::StatusOr<Cut> cut = described.ok() ? AskForCut(checksum) : described;
+  // The cluster is below kv::kViewLevel.
+  if (absl::IsInvalidArgument(cut.status())) cut = SendRounds(checksum);
   if (cut.ok() && for_point && cut->restoring()) cut = KeysAreClosed();
   if (cut.ok()) return cut;
-  Postpone(kRetryCutMs);
+  Postpone(kv::CutRun::kRetryMs);
   if (!absl::IsUnavailable(cut.status())) return cut;
   return Annotate("cannot take a consistent cut of all groups", cut.status());
 }
 
-absl::StatusOr<CutMaker::Groups> CutMaker::Probe(bool for_point) {
+absl::Status CutMaker::Describe(bool for_point) {
   absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
       {kMetadataGroup}, [](raft::GroupId) { return kv::DescribeCluster(); });
   if (!answers.ok()) return answers.status();
   absl::StatusOr<kv::BackupAnswer>& described = answers->begin()->second;
   if (!described.ok() || !described->facts) {
-    Postpone(kRetryWhileDownMs);
+    Postpone(kv::CutRun::kRetryWhileDownMs);
     return described.ok() ? absl::InternalError(described->rejection)
                           : described.status();
   }
   facts_ = *std::move(described->facts);
   if (for_point && facts_.restore.ClosesKeys()) {
-    Postpone(kRetryWhileDownMs);
+    Postpone(kv::CutRun::kRetryWhileDownMs);
     return KeysAreClosed();
   }
-  if (absl::Status updated = UpdateNamespaces(); !updated.ok()) return updated;
-  if (facts_.groups.size() == 1) return facts_.groups;
-
-  const uint64_t began = cluster_.now();
-  answers = cluster_.AskOnce(facts_.groups, [](raft::GroupId) {
-    return kv::CutRound{.round = CutStep::kProbe};
-  });
-  if (!answers.ok()) return answers.status();
-  Groups groups;
-  for (const auto& [group, answer] : *answers) {
-    if (answer.ok() && answer->retry_after_ms != 0) {
-      Postpone(answer->retry_after_ms);
-      return absl::UnavailableError("the last pause was too recent");
-    }
-    if (answer.ok()) {
-      groups.push_back(group);
-    } else if (OwnsSlots(facts_, group)) {
-      Postpone(kRetryWhileDownMs);
-      return answer.status();
-    }
-  }
-  const uint64_t round_trip_ms = (cluster_.now() - began) / kMicrosPerMilli;
-  pause_ms_ = std::clamp<uint64_t>(
-      std::max(pause_ms_, round_trip_ms * kRoundTripsOfPause), kShortestPauseMs,
-      kv::kMaxPauseMs);
-  return groups;
+  return UpdateNamespaces();
 }
 
 absl::Status CutMaker::UpdateNamespaces() {
@@ -131,56 +81,46 @@ absl::Status CutMaker::UpdateNamespaces() {
   return absl::OkStatus();
 }
 
-absl::StatusOr<Cluster::Answers> CutMaker::Round(const Groups& groups,
-                                                 const kv::CutRound& round) {
-  absl::StatusOr<Cluster::Answers> answers =
-      cluster_.AskOnce(groups, [&round](raft::GroupId) { return round; });
-  if (!answers.ok()) return answers;
-  for (const auto& [group, answer] : *answers) {
-    if (!answer.ok()) return answer.status();
-    const bool other = answer->generation != facts_.generation;
-    if (answer->rejection.empty() && !other) continue;
-    Postpone(answer->retry_after_ms);
-    return absl::UnavailableError(absl::StrCat(
-        "group ", group.value(), ": ",
-        other ? "it is of another generation" : answer->rejection));
+absl::StatusOr<Cut> CutMaker::AskForCut(
+    const std::optional<kv::ChecksumScope>& checksum) {
+  kv::Request request =
+      kv::BackupRequestFor(kMetadataGroup, kv::MakeCut{checksum});
+  request.wait_ms = kv::kCutWaitMs;
+  Call call =
+      cluster_.Send(std::move(request), kv::kCutWaitMs + Cluster::kTimeoutMs);
+  if (absl::Status waited = cluster_.Await(call); !waited.ok()) return waited;
+  absl::StatusOr<kv::BackupAnswer> answer = AnswerOf(call.Take());
+  if (!answer.ok()) return answer.status();
+  next_attempt_ = cluster_.After(answer->retry_after_ms);
+  if (!answer->rejection.empty())
+    return absl::UnavailableError(answer->rejection);
+  if (answer->generation != facts_.generation) {
+    return absl::UnavailableError("the cluster is of another generation");
   }
-  return answers;
-}
-
-absl::StatusOr<Cut> CutMaker::CutAlone(kv::CutRound round) {
-  round.round = CutStep::kAlone;
-  const absl::StatusOr<Cluster::Answers> answers = Round(facts_.groups, round);
-  if (!answers.ok()) return answers.status();
   // Not the time before: a write that is dated later must not be in the cut.
-  return CutOf(*answers, cluster_.environment().WallMillis());
+  return Cut{cluster_.environment().WallMillis(), std::move(answer->cuts)};
 }
 
-absl::StatusOr<Cut> CutMaker::CutTogether(const Groups& groups,
-                                          kv::CutRound round) {
-  const uint64_t began = cluster_.now();
-  round.round = CutStep::kPause;
-  round.pause_ms = static_cast<uint32_t>(pause_ms_);
-  pause_ms_ *= 2;  // unless this one counts
-  const absl::StatusOr<Cluster::Answers> paused = Round(groups, round);
-  const uint64_t unix_ms = cluster_.environment().WallMillis();
-  round.round = CutStep::kRead;
-  const absl::StatusOr<Cluster::Answers> read =
-      paused.ok() ? Round(groups, round) : paused.status();
-  round.round = CutStep::kResume;
-  const absl::StatusOr<Cluster::Answers> resumed = Round(groups, round);
-  if (!read.ok()) return read.status();
-  if (!resumed.ok()) return resumed.status();
-  // A repeated request may have begun a second pause, or reached a new leader.
-  for (const auto& [group, first] : *paused) {
-    if (first->pause != read->at(group)->pause ||
-        first->pause != resumed->at(group)->pause) {
-      return absl::UnavailableError(
-          absl::StrCat("group ", group.value(), ": its leader changed"));
+absl::StatusOr<Cut> CutMaker::SendRounds(
+    const std::optional<kv::ChecksumScope>& checksum) {
+  uint64_t unix_ms = 0;
+  run_.Begin(facts_, cluster_.environment().Random(), cluster_.now());
+  while (!run_.done()) {
+    kv::CutRound round = run_.Next();
+    round.checksum = checksum;
+    const absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
+        run_.groups(), [&round](raft::GroupId) { return round; });
+    if (round.round == kv::CutRound::Round::kPause ||
+        round.round == kv::CutRound::Round::kAlone) {
+      unix_ms = cluster_.environment().WallMillis();
     }
+    // Even a program that is stopping ends the pauses.
+    run_.Add(answers.value_or(Cluster::Answers{{kMetadataGroup, Stopped()}}),
+             cluster_.now());
   }
-  pause_ms_ = 3 * (cluster_.now() - began) / kMicrosPerMilli;
-  return CutOf(*read, unix_ms);
+  Postpone(run_.retry_after_ms());
+  if (!run_.status().ok()) return run_.status();
+  return Cut{unix_ms, run_.cuts()};
 }
 
 }  // namespace kv739::backup

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "client/backup/cluster.h"
 #include "client/backup/files/manifest.h"
+#include "kv/request/cut_run.h"
 
 namespace kv739::backup {
 
@@ -34,23 +35,19 @@ class CutMaker {
   }
 
  private:
-  using Groups = std::vector<raft::GroupId>;
-
-  // Returns the groups that are to take part, so that none is paused in vain.
-  absl::StatusOr<Groups> Probe(bool for_point);
+  absl::Status Describe(bool for_point);
   absl::Status UpdateNamespaces();
-  absl::StatusOr<Cut> CutAlone(kv::CutRound round);
-  absl::StatusOr<Cut> CutTogether(const Groups& groups, kv::CutRound round);
-  // Fails unless all groups accept.
-  absl::StatusOr<Cluster::Answers> Round(const Groups& groups,
-                                         const kv::CutRound& round);
+  absl::StatusOr<Cut> AskForCut(
+      const std::optional<kv::ChecksumScope>& checksum);
+  absl::StatusOr<Cut> SendRounds(
+      const std::optional<kv::ChecksumScope>& checksum);
   void Postpone(uint64_t ms);
 
   Cluster& cluster_;
   kv::ClusterFacts facts_;
   std::vector<kv::NamespaceSettings> namespaces_;
   uint64_t namespaces_epoch_ = 0;  // they are of this map, or of a later one
-  uint64_t pause_ms_ = 0;
+  kv::CutRun run_;
   uint64_t next_attempt_ = 0;
 };
 

@@ -127,7 +127,7 @@ void AddAllVerbs(Command* app, bool in_shell) {
   };
   app->group("Keys");
   AddKeyVerbs(app);
-  section("Keys", {AddScan, AddRange});
+  section("Keys", {AddScan, AddRange, AddView});
   section("Coordination", {AddTxn, AddWatch, AddLock, AddElect});
   section("Status",
           {AddStatus, AddTop, AddEvents, AddSlow, AddRing, AddCheck, AddPing});

@@ -34,6 +34,7 @@ void AddRecover(Command* app);
 void AddRestore(Command* app);
 void AddRing(Command* app);
 void AddScan(Command* app);
+void AddView(Command* app);
 void AddServer(Command* app);
 void AddShell(Command* app);
 void AddSlow(Command* app);

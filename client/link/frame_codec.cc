@@ -22,8 +22,8 @@ kv::Attempt AttemptOf(const Outgoing& out, Instant now, uint32_t server_level) {
   }
   if (out.operation->requester != nullptr) {
     attempt.requester = *out.operation->requester;
-    attempt.requester_session = out.operation->IsCallersSession() &&
-                                server_level >= kv::kGenerationLevel;
+    attempt.requester_session =
+        out.operation->NamesCaller() && server_level >= kv::kGenerationLevel;
   }
   return attempt;
 }

@@ -19,7 +19,7 @@ namespace {
 // Timed operations have weight and now after the stamp, then:
 //   kTimedStep    as kStep
 //   kTransaction, kDecide, kRestoreKeys, kSettleBatch   as a write
-//   kControl, kCountKeys    value
+//   kControl, kCountKeys, kView    value
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
 constexpr uint8_t kFormatWithOldValue = 2;
@@ -57,7 +57,7 @@ constexpr ShortForm kShortForms[] = {
 bool HasValue(Op op) { return TakesSession(op) && !Removes(op); }
 bool IsChange(Op op) {
   return op == Op::kDirectory || op == Op::kSlots || op == Op::kControl ||
-         op == Op::kCountKeys;
+         op == Op::kCountKeys || op == Op::kView;
 }
 bool NamesAction(Op op) { return op == Op::kStep || op == Op::kTimedStep; }
 
@@ -169,6 +169,7 @@ bool DecodeCommandFields(Reader* in, Command* c) {
     case Op::kSlots:
     case Op::kControl:
     case Op::kCountKeys:
+    case Op::kView:
       return in->Bytes(&c->value);
     case Op::kAudit:
       return true;

@@ -48,6 +48,9 @@ enum class Op : uint8_t {
   // From feature level 12 on. Takes the sequence of a Redis batch for `key`,
   // unless a Receipt has. `value` is empty.
   kSettleBatch = 19,
+  // From feature level 14 on. `value` opens or holds views, which are not
+  // replicated state (server/replica/backup/cut_message.h).
+  kView = 20,
 };
 
 // What a key holds before a command.
@@ -183,7 +186,7 @@ struct ApplyResult {
   // The value before, or as ActionRow::returns_new_value says; the value there
   // on kCompareFailed. Of a transaction: EncodeTransactionAnswer(). Of a
   // Prepare: its PartOutcome, and `version` is the entry's index. Of
-  // kCountKeys: the command's value.
+  // kCountKeys and kView: the command's value.
   std::string old_value;
   ValueType type = ValueType::kBytes;  // of a key's `old_value`
 };

@@ -30,6 +30,9 @@ struct BackupRequestCheck {
                slots.end() &&
            (slots.empty() || slots.back() < kSlotCount);
   }
+  bool operator()(const MakeCut& cut) const {
+    return (*this)(CutRound{.checksum = cut.checksum});
+  }
   bool operator()(const RaiseFloor& floor) const {
     return floor.version <= kMaxVersionFloor;
   }
@@ -54,6 +57,7 @@ struct BackupAuditText {
                        cut.round == CutRound::Round::kAlone;
     return first ? "cut" : "";
   }
+  std::string operator()(const MakeCut& /*cut*/) const { return "cut"; }
   std::string operator()(const RaiseFloor& floor) const {
     if (floor.version == 0) return "";
     return absl::StrCat("raise versions to ", floor.version);
@@ -130,7 +134,9 @@ std::string DescribeForAudit(const BackupRequest& request) {
 
 std::string EncodeBackupAnswer(const BackupAnswer& answer) {
   std::string bytes = EncodeFields(answer);
-  if (!answer.namespaces.empty()) AppendFields(answer.namespaces, &bytes);
+  if (answer.namespaces.empty() && answer.cuts.empty()) return bytes;
+  AppendFields(answer.namespaces, &bytes);
+  if (!answer.cuts.empty()) AppendFields(answer.cuts, &bytes);
   return bytes;
 }
 
@@ -138,8 +144,11 @@ std::optional<BackupAnswer> DecodeBackupAnswer(absl::string_view bytes) {
   Reader in(bytes);
   BackupAnswer answer;
   if (!ReadFields(&in, &answer)) return std::nullopt;
-  if (!in.done() && (!ReadFields(&in, &answer.namespaces) ||
-                     answer.namespaces.empty() || !in.done())) {
+  if (!in.done() &&
+      (!ReadFields(&in, &answer.namespaces) ||
+       (answer.namespaces.empty() &&
+        (!ReadFields(&in, &answer.cuts) || answer.cuts.empty())) ||
+       !in.done())) {
     return std::nullopt;
   }
   if (answer.facts && answer.facts->owners.size() != kSlotCount) {

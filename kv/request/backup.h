@@ -5,6 +5,7 @@
 #define KV739_KV_REQUEST_BACKUP_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -56,6 +57,7 @@ struct ChecksumScope {
   std::vector<Slot> slots;    // sorted; empty: all that the group serves
   bool all_replicas = false;  // otherwise two of them count
 
+  bool operator==(const ChecksumScope&) const = default;
   static auto Fields(auto& self) {
     return std::tie(self.prefix, self.slots, self.all_replicas);
   }
@@ -70,8 +72,8 @@ struct DescribeCluster {
   static auto Fields(auto& /*self*/) { return std::tie(); }
 };
 
-// One round of a cut. The program begins a round when all groups have answered
-// the one before.
+// One round of a cut. A round begins when all groups have answered the one
+// before (kv/request/cut_run.h).
 struct CutRound {
   enum class Round : uint8_t {
     kProbe,   // changes nothing: the group has a leader, and may pause now
@@ -86,10 +88,20 @@ struct CutRound {
   uint32_t pause_ms = 0;  // of kPause: the timeout of the pause
   // Of kRead and kAlone: replicas are to count their keys at the cut.
   std::optional<ChecksumScope> checksum;
+  // Of the same rounds. It is not encoded, since only group 0 may set it.
+  bool opens_view = false;
 
   static auto Fields(auto& self) {
     return std::tie(self.round, self.id, self.pause_ms, self.checksum);
   }
+};
+
+// For group 0, whose leader sends the rounds. Answers with all groups' cuts.
+// Invalid below kViewLevel.
+struct MakeCut {
+  std::optional<ChecksumScope> checksum;
+
+  static auto Fields(auto& self) { return std::tie(self.checksum); }
 };
 
 // Asks what the replicas have counted. Any later leader can answer.
@@ -148,7 +160,7 @@ struct RestoredFrom {
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
-                 RestoredFrom>;
+                 RestoredFrom, MakeCut>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);
@@ -185,6 +197,8 @@ struct GroupCut {
     return std::tie(self.serial, self.served, self.counted_at, self.restoring);
   }
 };
+
+using GroupCuts = std::map<raft::GroupId, GroupCut>;
 
 struct ReplicaChecksum {
   enum class State : uint8_t { kCounting, kDone, kFailed, kLast = kFailed };
@@ -247,9 +261,10 @@ struct BackupAnswer {
   // Of AskChecksums: the replicas that have responded and know the entry.
   std::vector<ReplicaChecksum> checksums;
   uint32_t voters = 0;
-  // Of ListNamespaces. They follow the fields, so that older programs can read
-  // all other answers.
+  // Of ListNamespaces and of MakeCut. They follow the fields, so that older
+  // programs can read all other answers.
   std::vector<NamespaceSettings> namespaces = {};
+  GroupCuts cuts = {};
 
   static auto Fields(auto& self) {
     return std::tie(self.rejection, self.retry_after_ms, self.generation,

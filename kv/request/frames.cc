@@ -103,7 +103,8 @@ bool ReadAction(bool general, uint8_t first, Reader* in, Request* request) {
     const std::optional<Action> action =
         first == 1 && in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
     if (action) request->action = *action;
-    return action && request->options.ReadFrom(in);
+    return action && request->options.ReadFrom(in) &&
+           (!request->InView() || in->Varint(&request->group));
   }
   if (first == 0 || first > std::size(kOperationKinds)) return false;
   const OperationKind& kind = kOperationKinds[first - 1];
@@ -275,6 +276,7 @@ void AppendRequest(FrameType type, const Request& request,
     out->push_back(1);  // the number of steps
     out->push_back(static_cast<char>(request.action));
     request.options.AppendTo(out);
+    if (request.InView()) AppendVarint(out, request.group.value());
   } else {
     out->push_back(static_cast<char>(OperationKindOf(request)));
   }

@@ -17,6 +17,7 @@
 #include "kv/request/hash_value.h"
 #include "kv/request/queue.h"
 #include "kv/request/transaction.h"
+#include "kv/request/view.h"
 
 namespace kv739::kv {
 namespace {
@@ -63,8 +64,9 @@ absl::Status ValidateRange(const ScanRequest& range, bool extended) {
 }
 
 struct Body : RequestBody {
-  using Content = std::variant<std::monostate, Transaction, FeedRequest,
-                               BackupRequest, QueuePlace, AwaitedVersion>;
+  using Content =
+      std::variant<std::monostate, Transaction, FeedRequest, BackupRequest,
+                   QueuePlace, AwaitedVersion, ViewHold>;
 
   Action action = Action::kTransaction;
   std::optional<OptionMask> step_options;  // if known without decoding
@@ -79,6 +81,7 @@ struct Body : RequestBody {
     if (action == Action::kWatch) return Keep(DecodeFeedRequest(encoded));
     if (action == Action::kBackup) return Keep(DecodeBackupRequest(encoded));
     if (action == Action::kQueue) return Keep(QueuePlace::Decode(encoded));
+    if (action == Action::kView) return Keep(DecodeFields<ViewHold>(encoded));
     if (action == Action::kAwait) {
       return Keep(DecodeFields<AwaitedVersion>(encoded));
     }
@@ -137,6 +140,7 @@ template const FeedRequest* Request::As() const;
 template const BackupRequest* Request::As() const;
 template const QueuePlace* Request::As() const;
 template const AwaitedVersion* Request::As() const;
+template const ViewHold* Request::As() const;
 
 void Request::SetBody(const Transaction& transaction) {
   auto made = std::make_shared<Body>();
@@ -331,7 +335,12 @@ absl::Status ValidateStep(const Step& step, const RequestLimits& limits) {
 absl::Status Validate(const Request& request, RequestLimits limits) {
   limits.extended = request.extension != nullptr;
   limits.of_pieces = request.IsOfPieces();
-  if (request.stale && !request.IsRead()) {
+  if (request.InView()) [[unlikely]] {
+    // Only the pages of a collection are sure to be in one group.
+    if (request.at_least || (request.IsTransaction() && !limits.extended)) {
+      return InvalidRequest("a view takes no transactions or session reads");
+    }
+  } else if (request.stale && !request.IsRead()) {
     return InvalidRequest("only reads can be stale, not ", request.row().name);
   }
   if (request.at_least && (request.action != Action::kGet || !request.stale)) {
@@ -358,6 +367,7 @@ absl::Status Validate(const Request& request, RequestLimits limits) {
     return agrees ? ValidateTransaction(*transaction, limits)
                   : InvalidRequest("malformed transaction");
   }
+  if (request.action == Action::kView) return ValidateViewRequest(request);
   const bool is_backup = request.action == Action::kBackup;
   const bool is_queue =
       request.action == Action::kQueue || request.action == Action::kAwait;

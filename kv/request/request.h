@@ -60,7 +60,8 @@ struct Step {
   // It is about a group's feed, its queues, or its state as a whole.
   bool IsForGroup() const {
     return action == Action::kWatch || action == Action::kBackup ||
-           action == Action::kQueue || action == Action::kAwait;
+           action == Action::kQueue || action == Action::kAwait ||
+           action == Action::kView;
   }
   bool TakesBody() const { return IsTransaction() || IsForGroup(); }
   // It has none or several of ActionRow::needs_one_of.
@@ -69,6 +70,7 @@ struct Step {
            !std::has_single_bit(options.mask() & row().needs_one_of);
   }
   bool IsConditional() const { return options.Has(Option::kIfVersion); }
+  bool InView() const { return options.Has(Option::kView); }
   bool IsBlind() const { return options.Has(Option::kBlind); }
   // A blind delete still tells whether the key existed.
   bool IsSet() const { return IsBlind() && action == Action::kPut; }
@@ -110,7 +112,8 @@ struct Request : Step {
   SessionId session = 0;
   Sequence sequence = 0;
   Sequence floor = 0;
-  // The group of the session, or of kOpenSession. Routing sets it for others.
+  // The group of the session, of kOpenSession, or of a read InView(). Routing
+  // sets it for others.
   raft::GroupId group = raft::kNoGroup;
   std::shared_ptr<ScanRequest> scan;        // of IsPaged()
   std::shared_ptr<const RequestBody> body;  // of TakesBody()
@@ -177,7 +180,8 @@ struct Label {
   // Its latency is mostly time without work.
   bool IsLongPoll() const {
     return action == Action::kWatch || action == Action::kBackup ||
-           action == Action::kQueue || action == Action::kAwait;
+           action == Action::kQueue || action == Action::kAwait ||
+           action == Action::kView;
   }
   bool IsInternal() const {
     return RowOf(action).kind == ActionRow::Kind::kInternal;
@@ -215,6 +219,7 @@ enum class Subcode : uint8_t {
   kNotStarted,          // the server is waiting for the cluster's first start
   kConnectionRejected,  // with kDenied: TLS or the credentials were rejected
   kHolderIsBusy,  // with kOverloaded: a long script or its commit has the key
+  kCutMustWait,   // with kUnavailable: this is the leader, so ask it again
 };
 
 // Of a get, the item that was read. Of a write, the version that it got, and

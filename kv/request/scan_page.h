@@ -43,6 +43,7 @@ struct ScanRequest {
   uint32_t end_slot = kSlotCount;
   Millis now = 0;  // the group's clock, as far as this replica knows
   bool passes_intents = false;
+  bool in_view = false;  // a client's view, which no later entry changes
   KeyKinds kinds = KeyKinds::kShort;
   // If set, asked before each seek but the first: one may read a block of every
   // file from the disk. True ends the page.

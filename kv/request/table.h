@@ -20,6 +20,8 @@
 
 namespace kv739::kv {
 
+inline constexpr uint32_t kViewLevel = 14;
+
 // ---- options ----
 
 enum class Option : uint8_t {
@@ -37,6 +39,7 @@ enum class Option : uint8_t {
   // default of a namespace, for a key that is new.
   kKeepTtl,
   kRenewTtl,  // increment sets kTtl also if the key exists
+  kView,      // read from the view with this token (kv/request/view.h)
 };
 
 struct OptionRow {
@@ -81,6 +84,9 @@ constexpr OptionRow Describe(Option option) {
       return {"keep_ttl", kFlag, kValueTypeLevel};
     case Option::kRenewTtl:
       return {"renew_ttl", kFlag, kValueTypeLevel};
+    case Option::kView:
+      return {"view", kUnsigned, kViewLevel, "a view", "the token of a view",
+              1};
   }
   return {};
 }
@@ -124,6 +130,7 @@ enum class Action : uint8_t {
   kQueue = 18,
   kAwait = 19,
   kRedisBatch = 20,
+  kView = 21,
 };
 
 struct ActionRow {
@@ -139,6 +146,7 @@ struct ActionRow {
     kQueue,        // the body is a QueuePlace; only in frames
     kAwait,        // the body is an AwaitedVersion; only in frames
     kRedisBatch,   // the value is for the Redis front end; only from servers
+    kView,         // the body is a ViewHold
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -169,6 +177,7 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "get",
               .kind = kRead,
               .role = Role::kReader,
+              .options = MaskOf(Option::kView),
               .variant_name = "get_stale"};
     case Action::kPut:
       return {.name = "put",
@@ -193,6 +202,7 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "scan",
               .kind = kScan,
               .role = Role::kReader,
+              .options = MaskOf(Option::kView),
               .variant_name = "scan_stale"};
     case Action::kDirectory:  // the value is a change of the cluster metadata
       return {.name = "directory",
@@ -227,6 +237,7 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "read_transaction",
               .kind = ActionRow::Kind::kTransaction,
               .role = Role::kReader,
+              .options = MaskOf(Option::kView),
               .level = kDataModelLevel};
     case Action::kWatch:
       return {.name = "watch",
@@ -254,6 +265,7 @@ constexpr ActionRow Describe(Action action) {
       return {.name = "range",
               .kind = ActionRow::Kind::kRange,
               .role = Role::kReader,
+              .options = MaskOf(Option::kView),
               .level = kNamespaceLevel,
               .variant_name = "range_stale"};
     case Action::kQueue:
@@ -271,6 +283,12 @@ constexpr ActionRow Describe(Action action) {
               .role = Role::kNode,
               .takes_value = true,
               .level = kRedisBatchLevel};
+    case Action::kView:  // with Option::kView, it asks for the ViewSlots
+      return {.name = "view",
+              .kind = ActionRow::Kind::kView,
+              .role = Role::kReader,
+              .options = MaskOf(Option::kView),
+              .level = kViewLevel};
   }
   return {};
 }
@@ -298,7 +316,7 @@ enum class Code : uint8_t {
   kUnsupported,  // some servers are too old
   kNotANumber,
   kOutOfRange,
-  kGone,       // the events after a watch's cursor are no longer stored
+  kGone,       // a view, or the events after a watch's cursor
   kOverQuota,  // the key's namespace is full
   kWrongType,  // append or increment on a hash
 };

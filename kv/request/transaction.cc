@@ -60,6 +60,7 @@ absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
           "an operation in a transaction does not take a version; compare it "
           "in the `if` list");
     }
+    if (step.InView()) return invalid("a transaction cannot read a view");
     if (step.IsBlind() && step.action == Action::kDelete) {
       return invalid("a delete in a transaction does not take blind");
     }

@@ -346,6 +346,7 @@ class BufferedEngine : public Engine {
     return below_->LargestFileBytes();
   }
   uint64_t written_bytes() const override { return table_.total_cost(); }
+  uint64_t buffered_bytes() const override { return table_.dirty_cost(); }
   absl::StatusOr<Garbage> EstimateGarbage(const View& live) const override {
     return below_->EstimateGarbage(live);
   }

@@ -227,6 +227,8 @@ class Engine {
   virtual uint64_t LargestFileBytes() const { return 0; }
   // Grows by about the size of each change. Cheap.
   virtual uint64_t written_bytes() const { return 0; }
+  // The newest of those bytes, which a new view would keep in memory.
+  virtual uint64_t buffered_bytes() const { return 0; }
   // Compares the files with `live`, a new view of this engine or of a buffer in
   // front of it. Reads a bounded amount from the disk.
   virtual absl::StatusOr<Garbage> EstimateGarbage(const View& /*live*/) const {

@@ -100,6 +100,10 @@ Rejection Admission::Validate(const Operation& operation) const {
                                options.portable_keys,
                                /*allows_delete_if_absent=*/true});
   if (!valid.ok()) return RejectAsInvalid(operation, valid.message());
+  if (operation.InView() && operation.group == raft::kNoGroup) {
+    return RejectAsInvalid(operation,
+                           "a stream cannot read a view; use a unary call");
+  }
   if (operation.IsRange() && !operation.to_group) {
     return RejectAsInvalid(operation,
                            "a server reads a range for one group at a time");

@@ -84,7 +84,7 @@ std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
                ? ""
                : "this restore is not in progress";
   }
-  if (operation->IsForGroup() ||
+  if (operation->IsForGroup() || operation->InView() ||
       operation->action == kv::Action::kOpenSession ||
       kv::Label::Of(*operation).IsInternal()) {
     return "";

@@ -95,6 +95,7 @@ std::vector<MemoryRow> MemoryTable(Settings* s) {
       {nullptr, &s->redis_transaction_bytes, UINT64_MAX, 0, 4},
       {nullptr, &m.redis_reads, UINT64_MAX, 0, 2},
       {nullptr, &m.redis_large_command, UINT64_MAX, 0, 1},
+      {nullptr, &m.views, UINT64_MAX, 0, 1},
   };
 }
 
@@ -156,6 +157,7 @@ void FitDefaultsTo(const MemoryBudget& memory, Configuration* configuration) {
   set("redis.script_memory_bytes", &s.redis_script_memory_bytes,
       std::max(share, memory.Scale(64 << 20, 0)));
   s.memory.redis_reads = std::max<uint64_t>(memory.bytes / 16, 16 << 20);
+  s.memory.views = memory.bytes / 16;
   s.memory.redis_large_command =
       std::clamp<uint64_t>(memory.bytes / 8, 32 << 20, 64 << 20);
   if (!configuration->places.contains(kSegmentSetting)) {

@@ -30,6 +30,7 @@ struct MemoryLimits {
   uint64_t redis_replies = 256 << 20;
   uint64_t redis_reads = 128 << 20;
   uint64_t redis_large_command = 64 << 20;
+  uint64_t views = 64 << 20;
 };
 
 struct Settings {
@@ -76,6 +77,7 @@ struct Settings {
   uint64_t max_inbox_events = 65'536;
   uint64_t max_pending_proposals = 65'536;
   uint64_t max_peer_queue_bytes = 64 << 20;
+  uint32_t max_views = 64;
   // storage:
   uint64_t wal_segment_bytes = 64 << 20;
   uint32_t wal_spare_segments = 1;

@@ -149,6 +149,9 @@ std::vector<Setting> MakeTable() {
     {"limits", "max_peer_queue_bytes", Number(&S::max_peer_queue_bytes, Unit::kBytes, 4 * kMiB, 16 * kGiB),
      "Maximum size of the messages queued for one other server. Above this limit,\n"
      "messages are dropped and Raft resends them."},
+    {"limits", "max_views", Number(&S::max_views, Unit::kNone, 0, 4096),
+     "Maximum open views per group; 0 turns views off. With authentication, one\n"
+     "caller may hold half of them."},
 
     {"storage", "wal_segment_bytes", Number(&S::wal_segment_bytes, Unit::kBytes, 4 * kMiB, kGiB),
      "Size of one WAL segment file. Must be a multiple of 4096. Segments are\n"

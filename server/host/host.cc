@@ -23,6 +23,7 @@
 #include "server/membership/node_conditions.h"
 #include "server/membership/node_pulse.h"
 #include "server/membership/room_reports.h"
+#include "server/replica/backup/view_memory.h"
 #include "server/replica/snapshot/snapshot_flusher.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/snapshot/snapshot_space.h"
@@ -108,6 +109,7 @@ class Host::Impl final : public Host {
     snapshots.space = std::make_shared<SnapshotSpace>(
         options_.self, parts_.disk, &directory_.rooms());
     if (parts_.disk != nullptr) directory_.rooms().ExpectReports();
+    snapshots.view_memory = std::make_shared<ViewMemory>(parts_.engine);
     snapshots.install_dir = parts_.install_dir;
     snapshots.gate = gate_;
     for (int i = 0; i < options_.loops; ++i) {

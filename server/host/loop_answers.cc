@@ -186,6 +186,11 @@ void Loop::ServeReads(Turn& turn) {
   GetAnswerer answerer(parts_.clock, &turn);
   bool queued = false;
   for (ReadyReads& ready : turn.reads) {
+    if (ready.view != nullptr) [[unlikely]] {
+      scans_.Add(ready, std::move(ready.reads.front()), turn);
+      queued = true;
+      continue;
+    }
     Gets gets;
     const auto serve = [&] {
       if (gets.empty()) return;

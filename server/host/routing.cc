@@ -21,6 +21,17 @@ void RouteScan(const kv::ClusterMap& map, const LocalSlots& slots,
       scan.one_slot ? slot + 1u : kv::EndOfRoute(map, slot, operation.group);
 }
 
+// The client has chosen the group that owned the slot at the view's instant.
+void RouteInView(const kv::ClusterMap& map, Operation& operation) {
+  operation.stale = true;
+  if (!operation.IsPaged()) return;
+  kv::ScanRequest& scan = *operation.scan;
+  scan.in_view = scan.passes_intents = true;
+  scan.slot =
+      kv::FirstSlotOfScan(map, static_cast<kv::Slot>(scan.slot), scan.from);
+  if (scan.one_slot) scan.end_slot = scan.slot + 1;
+}
+
 // What became of a write is known where its session is, whoever has the key.
 void GoToSession(const kv::ClusterMap& map, Operation& operation) {
   auto has_it = [&](raft::GroupId group) {
@@ -40,6 +51,9 @@ void GoToSession(const kv::ClusterMap& map, Operation& operation) {
 void RouteOperation(const kv::ClusterMap& map, const LocalSlots& slots,
                     Operation& operation) {
   if (operation.IsPaged()) operation.scan->kinds = operation.key_kinds();
+  if (operation.InView()) [[unlikely]] {
+    return RouteInView(map, operation);
+  }
   if (operation.IsScan()) RouteScan(map, slots, operation);
   if (operation.HasKey() || operation.IsTransaction() ||
       operation.IsRedisBatch() ||

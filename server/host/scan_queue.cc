@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/scan.h"
+#include "kv/view_read.h"
 
 namespace kv739::server {
 namespace {
@@ -39,12 +41,20 @@ std::optional<kv::Result> ScanQueue::Step(
     Waiting* waiting, const std::shared_ptr<const kv::View>& view,
     const std::function<bool()>& out_of_time, uint64_t* work, Turn& turn) {
   const Operation& scan = waiting->scan;
+  if (!scan.IsPaged()) {
+    absl::StatusOr<kv::Result> read =
+        kv::ReadKeysOfView(*view, *waiting->slots, scan);
+    if (!read.ok()) return ResultOfPage(read.status(), nullptr, scan, turn);
+    *work += read->data_bytes() / 1024;
+    return *std::move(read);
+  }
   auto page = std::make_shared<kv::ScanPage>();
   if (scan.IsScan()) {
     kv::ScanRequest request = *scan.scan;
     request.out_of_time = out_of_time;
     const absl::Status status =
-        waiting->machine->Scan(*view, request, page.get());
+        request.in_view ? kv::ScanGroup(*view, scan.group, request, page.get())
+                        : waiting->machine->Scan(*view, request, page.get());
     *work += page->work();
     return ResultOfPage(status, std::move(page), scan, turn);
   }
@@ -67,7 +77,8 @@ void ScanQueue::Add(const ReadyReads& ready, Operation scan, Turn& turn) {
     turn.Reject(scan, kv::Code::kOverloaded,
                 absl::StrCat("more than ", kMaxWaiting, " scans are queued"));
   } else {
-    waiting_.push_back({ready.machine, ready.reloads, std::move(scan)});
+    waiting_.push_back({ready.machine, ready.reloads, std::move(scan),
+                        ready.view, ready.slots});
   }
 }
 
@@ -94,13 +105,14 @@ void ScanQueue::Serve(Turn& turn) {
     Waiting next = std::move(taken.front());
     taken.pop_front();
     if (turn.RefuseIfLate(next.scan)) continue;
-    if (next.range == nullptr && view == nullptr) view = engine_->NewView();
-    if (next.range == nullptr && next.machine->reloads() != next.reloads) {
+    const bool needs_view = next.range == nullptr && next.view == nullptr;
+    if (needs_view && view == nullptr) view = engine_->NewView();
+    if (needs_view && next.machine->reloads() != next.reloads) {
       turn.Reject(next.scan, kv::Code::kUnavailable, kStateReplaced);
       continue;
     }
     std::optional<kv::Result> reply =
-        Step(&next, view, out_of_time, &work, turn);
+        Step(&next, next.view ? next.view : view, out_of_time, &work, turn);
     if (turn.slow_log != nullptr) turn.read_nanos = clock_->MonotonicNanos();
     if (!reply) {
       unfinished.push_back(std::move(next));

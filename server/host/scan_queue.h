@@ -2,7 +2,7 @@
 // Reader threads serve them in turns of no more than kTurnWork, and what is
 // left waits for another one, in order. Pages of one turn share a view. A range
 // that takes several steps keeps its view, and goes to the end of the queue
-// after each.
+// after each. All reads of clients' views come here too.
 //
 // Threads: any; the loop need not be owned.
 #ifndef KV739_SERVER_SCAN_QUEUE_H_
@@ -50,6 +50,8 @@ class ScanQueue {
     std::shared_ptr<const kv::StateReader> machine;
     uint64_t reloads;  // see ReadyReads
     Operation scan;
+    std::shared_ptr<const kv::View> view;  // these two of a read InView()
+    std::shared_ptr<const kv::SlotTable> slots;
     std::unique_ptr<kv::RangeRead> range = {};  // once it has begun
   };
 

@@ -143,6 +143,7 @@ class Builder {
       Sizes(source.host->replicas);
       DataModel(source.host->replicas);
       Backups(source.host->replicas, source.now_unix_ms);
+      Views(source.host->replicas);
       Namespaces(source.host->replicas, source.namespaces);
       Requests(*source.host);
       Host(*source.host);
@@ -288,6 +289,7 @@ class Builder {
   void SlowRequests(const SlowLog::Counts& counts);
   void DataModel(const std::vector<ReplicaStats>& replicas);
   void Backups(const std::vector<ReplicaStats>& replicas, uint64_t now_unix_ms);
+  void Views(const std::vector<ReplicaStats>& replicas);
   void Namespaces(const std::vector<ReplicaStats>& replicas,
                   const kv::Namespaces& namespaces);
   void Restore(const kv::RestoreState& state);
@@ -596,6 +598,32 @@ void Builder::Backups(const std::vector<ReplicaStats>& replicas,
   PerGroup(replicas, kCounter, "kv739_backup_broken_pauses_total",
            "Pauses that reached their time limit, so that the cut failed.",
            [](const R& r) { return r.backup.broken_pauses; });
+}
+
+void Builder::Views(const std::vector<ReplicaStats>& replicas) {
+  using R = ReplicaStats;
+  PerGroup(replicas, MetricType::Gauge, "kv739_views",
+           "Views that this replica has.",
+           [](const R& r) { return r.views.open; });
+  PerGroup(replicas, MetricType::Gauge, "kv739_view_oldest_seconds",
+           "Age of this replica's oldest view.", [](const R& r) {
+             return static_cast<double>(r.views.oldest_ms) / 1000;
+           });
+  if (replicas.empty()) return;
+  Family(&out_, MetricType::Gauge, "kv739_view_memory_bytes",
+         "Write buffers that only views still need.")
+      .Add({}, static_cast<double>(replicas.front().views.memory_bytes));
+  Family dropped(&out_, MetricType::Counter, "kv739_views_dropped_total",
+                 "Views that this replica dropped before they were closed.");
+  constexpr std::array<const char*, ViewStats::kReasons> kReasons = {
+      "unused", "expired", "disk", "fault"};
+  for (const R& r : replicas) {
+    for (size_t n = 0; n < kReasons.size(); ++n) {
+      Labels labels = GroupLabel(r.group);
+      labels.push_back({"reason", kReasons[n]});
+      dropped.Add(std::move(labels), static_cast<double>(r.views.dropped[n]));
+    }
+  }
 }
 
 // Only the leader of group 0 has the usage, so each series has one source.

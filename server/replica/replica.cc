@@ -6,6 +6,7 @@
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/log/logging.h"
+#include "server/replica/backup/view_task.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/task_table.h"
 #include "server/replica/transaction/transaction_task.h"
@@ -66,6 +67,9 @@ void Replica::WakeTasks() {
 // ---- inputs ----
 
 void Replica::Request(Operation&& operation, Turn& turn) {
+  if (operation.InView()) [[unlikely]] {
+    return task(&kViewTask).OnRequest(std::move(operation));
+  }
   // The leader's answer is new enough for any session.
   if (operation.at_least && !reads_.HasReached(operation))
     operation.stale = false;

@@ -91,6 +91,8 @@ struct HostOptions {
   // prepares.
   uint64_t transaction_bytes = 64 << 20;
   uint64_t piece_bytes = 256 << 20;  // of the large transactions of a group
+  uint32_t max_views = 64;           // of a group
+  uint64_t view_bytes = 64 << 20;    // see ViewMemory
   // Of one entry that fills or sweeps the key index; at least 1.
   size_t index_step_keys = kv::kKeysOfIndexEntry;
   kv::Millis expiry_sweep_ms = 600'000;  // the shortest pause between sweeps

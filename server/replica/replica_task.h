@@ -27,6 +27,7 @@ class RecoveryGuard;
 class ReplicaSnapshots;
 class ReplicaTask;
 struct LoopContext;
+struct TaskType;
 
 // What a job may use, on any thread. A job may outlive its task, so it touches
 // the task only through Post().
@@ -71,7 +72,10 @@ class TaskContext {
   const RecoveryGuard& recovery() const;
   ReplicaSnapshots& snapshots() const;
   WriteQueue& writes() const;  // its gates and pauses
-  const Turn& turn() const;    // its time and conditions; not in const hooks
+  const LoopContext& loop() const;
+  ReplicaTask& task(const TaskType* type) const;
+  uint64_t Random() const;
+  const Turn& turn() const;  // its time and conditions; not in const hooks
 
   absl::StatusOr<raft::LogPosition> Propose(kv::Op op, absl::string_view value);
   void TransferLeadership(raft::NodeId to);
@@ -92,6 +96,8 @@ class TaskContext {
   kv::Result NotLeader(const Operation& request) const;
   void Enqueue(Operation write);   // to be proposed, without further checks
   void ScanAgain(Operation scan);  // it need not be confirmed again
+  void ReadView(Operation read, std::shared_ptr<const kv::View> view,
+                std::shared_ptr<const kv::SlotTable> slots);
 
   // Ends the turn soon; the task gets Advance() in the next one.
   void Yield(ReplicaTask* task);

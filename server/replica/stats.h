@@ -105,6 +105,15 @@ struct BackupStats {
   uint64_t broken_pauses = 0;  // that ended by themselves
 };
 
+struct ViewStats {
+  // Why a view that was not closed is dropped.
+  enum Reason : uint8_t { kUnused, kExpired, kDisk, kFault, kReasons };
+  uint64_t open = 0;
+  uint64_t oldest_ms = 0;
+  uint64_t memory_bytes = 0;  // of the whole server
+  std::array<uint64_t, kReasons> dropped{};
+};
+
 // The keys of one replica, and the bytes of its keys and values.
 struct SizeStats {
   uint64_t keys = 0;
@@ -156,6 +165,7 @@ struct ReplicaStats {
   std::vector<uint64_t> taken_moves;
   DataModelStats data_model;
   BackupStats backup;
+  ViewStats views;
   std::vector<NamespaceStats> namespaces;  // of the leader of group 0
   std::optional<SizeStats> size;           // none until it has been measured
   bool resting = false;  // quiet, and without duties: no work per tick

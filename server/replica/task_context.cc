@@ -65,6 +65,11 @@ ReplicaSnapshots& TaskContext::snapshots() const {
 const Turn& TaskContext::turn() const { return shared_.loop->turn(); }
 
 WriteQueue& TaskContext::writes() const { return replica_.writes_; }
+const LoopContext& TaskContext::loop() const { return *shared_.loop; }
+ReplicaTask& TaskContext::task(const TaskType* type) const {
+  return replica_.task(type);
+}
+uint64_t TaskContext::Random() const { return shared_.random->Next(); }
 
 absl::StatusOr<raft::LogPosition> TaskContext::Propose(
     kv::Op op, absl::string_view value) {
@@ -125,6 +130,13 @@ void TaskContext::Enqueue(Operation write) {
 void TaskContext::ScanAgain(Operation scan) {
   scan.Enter(Phase::kQueue, turn().now_nanos);
   replica_.reads_.AddConfirmed(std::move(scan));
+}
+
+void TaskContext::ReadView(Operation read, std::shared_ptr<const kv::View> view,
+                           std::shared_ptr<const kv::SlotTable> slots) {
+  std::vector<ReadyReads>& reads = shared_.loop->turn().reads;
+  reads.push_back({.slots = std::move(slots), .view = std::move(view)});
+  reads.back().reads.push_back(std::move(read));
 }
 
 void TaskContext::Yield(ReplicaTask* task) {

@@ -6,6 +6,7 @@
 #include "kv/base/coding.h"
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/backup/backup_task.h"
+#include "server/replica/backup/view_task.h"
 #include "server/replica/collection/collection_task.h"
 #include "server/replica/expiry/expiry_task.h"
 #include "server/replica/expiry/sweep_task.h"
@@ -22,7 +23,7 @@ absl::Span<const TaskType* const> TaskTypes() {
   static constexpr const TaskType* kTypes[] = {
       &kAuditTask, &kMoveTask,   &kExpiryTask,     &kTransactionTask,
       &kFeedTask,  &kBackupTask, &kIndexTask,      &kQuotaTask,
-      &kQueueTask, &kSweepTask,  &kCollectionTask,
+      &kQueueTask, &kSweepTask,  &kCollectionTask, &kViewTask,
   };
   return kTypes;
 }

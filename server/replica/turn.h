@@ -49,6 +49,8 @@ struct ReadyReads {
   // Keys may have expired that no entry has removed yet.
   bool removals_pending = false;
   uint64_t reloads = 0;  // the machine's, when the reads became ready
+  // Of reads InView(), which use nothing but this and `slots`.
+  std::shared_ptr<const kv::View> view = {};
 
   // The state may have been replaced or removed since then.
   bool IsOutdated() const { return machine->reloads() != reloads; }

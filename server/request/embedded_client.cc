@@ -126,6 +126,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
         of_watch(from->of_watch),
         of_grpc(from->front_end == FrontEnd::kGrpc && !of_watch),
         of_redis(from->front_end == FrontEnd::kRedis),
+        counted_in(request.group),
         session_caller(from->operation.session_caller),
         owner_(owner),
         caller_(std::move(from->caller)),
@@ -176,6 +177,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   const bool of_watch;
   const bool of_grpc;
   const bool of_redis;
+  const raft::GroupId counted_in;  // a read of a view gets its group later
   const kv::SessionCaller session_caller;
 
  private:
@@ -203,7 +205,7 @@ void EmbeddedClientImpl::Submit(std::vector<Operation> operations) {
 // when another server opens them.
 kv::SessionCaller EmbeddedClientImpl::SessionCallerFor(
     const client::Operation& operation) const {
-  if (operation.IsCallersSession()) {
+  if (operation.NamesCaller()) {
     return static_cast<const Call&>(operation).session_caller;
   }
   const std::shared_ptr<TlsContext>& tls = options_.access->tls();
@@ -305,11 +307,11 @@ std::string EmbeddedClientImpl::TakeRoom(const Call& call) {
                         " bytes ", whose, "; the limits are ", calls, " and ",
                         most);
   };
-  const raft::GroupId group = call.request.group;
+  const raft::GroupId group = call.counted_in;
   Load& of_group = group_loads_[group];
   std::string why =
       full(of_group, limits.group_calls, limits.group_bytes,
-           group == raft::kNoGroup ? "for ranges"
+           group == raft::kNoGroup ? "for ranges and views"
                                    : absl::StrCat("to group ", group.value()));
   if (why.empty()) why = full(load_, limits.calls, limits.bytes, "in total");
   if (!why.empty()) return why;
@@ -328,7 +330,7 @@ void EmbeddedClientImpl::LeaveRoom(const Call& call) {
     return;
   }
   load_.Remove(call.bytes());
-  group_loads_[call.request.group].Remove(call.bytes());
+  group_loads_[call.counted_in].Remove(call.bytes());
   --options_.counts->forwarding;
 }
 

@@ -21,6 +21,7 @@ class RangeRun final : public ForwardedCaller,
       : dispatcher_(dispatcher),
         sender_(std::move(sender)),
         caller_(std::move(caller)),
+        options_(task.options),
         start_(task.range.from),
         deadline_(MonotonicTime() + task.time_left),
         last_page_at_(MonotonicTime() +
@@ -42,7 +43,9 @@ class RangeRun final : public ForwardedCaller,
         (state == RangeCaller::State::kLeaving || now >= last_page_at_)) {
       return Report();
     }
-    dispatcher_->Execute(sender_, Operation{walk_.Next()}, shared_from_this(),
+    Operation next{walk_.Next()};
+    if (next.IsRange()) next.options = options_;
+    dispatcher_->Execute(sender_, std::move(next), shared_from_this(),
                          std::min(deadline_ - now, kDefaultPatience));
   }
 
@@ -75,6 +78,7 @@ class RangeRun final : public ForwardedCaller,
   const Dispatcher* const dispatcher_;
   const Sender sender_;
   const std::shared_ptr<RangeCaller> caller_;
+  const kv::Options options_;
   const std::string start_;
   const absl::Time deadline_;
   const absl::Time last_page_at_;

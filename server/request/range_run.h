@@ -21,6 +21,7 @@ struct RangeTask {
   kv::ScanRequest range;  // only its bounds count
   bool stale = false;
   absl::Duration time_left = absl::InfiniteDuration();  // of the caller
+  kv::Options options = {};                             // of each read
 };
 
 struct RangeProgress {

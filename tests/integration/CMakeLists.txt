@@ -157,7 +157,7 @@ foreach(program interface_program_c interface_program_cpp)
   add_dependencies(kv739_cluster_tests ${program})
 endforeach()
 
-foreach(name namespaces hashes interfaces)
+foreach(name namespaces hashes interfaces views)
   add_test(NAME ${name}_test
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --build ${PROJECT_BINARY_DIR})
   set_tests_properties(${name}_test PROPERTIES LABELS integration TIMEOUT 300

@@ -60,6 +60,7 @@ bool IsForClients(kv::Label label) {
   return !label.IsInternal() && label.action != kv::Action::kBackup &&
          label.action != kv::Action::kQueue &&
          label.action != kv::Action::kAwait &&
+         label.action != kv::Action::kView &&
          label.action != kv::Action::kRedisBatch;
 }
 

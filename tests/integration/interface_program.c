@@ -136,7 +136,20 @@ int main(int argc, char** argv) {
   Check(kv739_open(NULL, &options, &client));
   kv739_result* result = NULL;
   kv739_scan_result* page = NULL;
-  if (strcmp(call, "get") == 0) {
+  kv739_client* view = NULL;
+  if (strcmp(argv[argc - 2], "--view") == 0) {
+    const uint64_t token = strtoull(argv[argc - 1], NULL, 10);
+    Check(kv739_client_view_attach(client, token, &view));
+    kv739_close(client);
+    client = view;
+  }
+  if (strcmp(call, "view") == 0) {
+    Check(kv739_client_view_open(client, 0, 0, &view));
+    printf("%llu\n", (unsigned long long)kv739_client_view_token(view));
+    fflush(stdout);
+    getchar();
+    kv739_close(view);
+  } else if (strcmp(call, "get") == 0) {
     Check(kv739_client_get(client, first.data, first.length, 0, &result));
     PrintResult(result);
   } else if (strcmp(call, "txn") == 0) {

@@ -58,7 +58,13 @@ int main(int argc, char** argv) {
   kv739::Options options;
   options.timeout = options.connect_timeout = std::chrono::minutes(1);
   kv739::Client client("", options);
-  if (call == "get") {
+  if (std::string(argv[argc - 2]) == "--view")
+    client = client.AttachView(std::stoull(words.back()));
+  if (call == "view") {
+    kv739::Client view = client.OpenView().value();
+    std::cout << view.ViewToken() << std::endl;
+    std::cin.get();
+  } else if (call == "get") {
     Print(client.Read(words[0]));
   } else if (call == "txn") {
     kv739::Transaction txn;

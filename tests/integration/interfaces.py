@@ -114,11 +114,13 @@ class Cases:
     delete_range(start, end)    the number of deleted keys
     delete_prefix(prefix)       the number of deleted keys
     batch(operations)           an Item for each (op, key, value)
+    view()                      a context with a view's token, in which the reads above use it
     commit(read, key, value)    whether it wrote; needed only without an update() of its own
     """
 
     # The field of Item that a call does not return. The cases check that it is absent.
     omits = {}
+    token = 0  # of the view that reads use
 
     def update(self, keys, compute):
         """Writes compute(values of `keys`) to the first key, if none of them has changed."""
@@ -176,6 +178,26 @@ class Cases:
             store.touch(key, 3 * HOUR_MS / 1000)
             items[key] = item._replace(ttl_ms=3 * HOUR_MS, expiry=store.read(key).expiry)
         expect("touched", items)
+
+    # ---- views ----
+
+    def test_reads_of_a_view(self):
+        def is_gone():
+            with store.view(token=token) as other, contextlib.suppress(kv739.GoneError):
+                other.get("any")
+                return False
+            return True
+
+        items = write_items()
+        with self.view() as token:
+            store.delete_range(prefix="item/")
+            store.set("item/later", "v")
+            gets = items | {"item/later": Item()}
+            self.assert_items("get", [(key, self.get(key)) for key in gets], gets)
+            self.assert_items("scan", self.scan("item/"), items)
+            self.assert_items("range", self.range("item/a", "item/z"), items)
+            self.assertFalse(is_gone())
+        wait_for("every replica to close the view", is_gone, timeout_s=20)
 
     # ---- deletion ----
 
@@ -280,6 +302,14 @@ class Python(Cases, unittest.TestCase):
     def entries(self, entries):
         return [(key.decode(), self.item(answer)) for key, answer in entries]
 
+    @contextlib.contextmanager
+    def view(self):
+        with contextlib.closing(self.call(self.client.view)) as self.client:
+            self.assertEqual(self.call(self.client.count_range, prefix="item/"), len(ITEMS))
+            with self.assertRaises(kv739.InvalidArgument):
+                self.call(self.client.set, "item/later", "v")
+            yield self.client.view_token
+
     def get(self, key):
         return self.item(self.call(self.client.read, key))
 
@@ -343,8 +373,18 @@ class Grpc(Cases, unittest.TestCase):
     def entries(self, page):
         return [(entry.key.decode(), self.item(entry)) for entry in page.entries]
 
+    @contextlib.contextmanager
+    def view(self):
+        self.token = self.call("View", {}).view
+        yield self.call("View", {"view": self.token, "ttl_ms": 60_000}).view
+        count = self.call("CountRange", {"prefix": b"item/", "view": self.token})
+        self.assertEqual(count.keys, len(ITEMS))
+        self.assertFalse(execute("GET", "item/later", view=self.token).found)
+        self.call("View", {"view": self.token, "close": True})
+
     def get(self, key):
-        return self.item(self.call("Get", {"key": key.encode(), "forward": True}))
+        return self.item(self.call("Get", {"key": key.encode(), "forward": not self.token,
+                                           "view": self.token}))
 
     def txn(self, keys):
         gets = [{"action": "GET", "key": key.encode()} for key in keys]
@@ -362,11 +402,12 @@ class Grpc(Cases, unittest.TestCase):
         page = pb.ScanResponse(more=True)
         while page.more:
             page = self.call("Scan", {"prefix": prefix.encode(), "slot": page.next_slot,
-                                      "from": page.next_from, "forward": True})
+                                      "from": page.next_from, "forward": True, "view": self.token})
             yield from self.entries(page)
 
     def range(self, start, end):
-        return self.entries(self.call("Range", {"from": start.encode(), "to": end.encode()}))
+        return self.entries(self.call("Range", {"from": start.encode(), "to": end.encode(),
+                                                "view": self.token}))
 
     def watch(self, prefix):
         stream = self.call("Watch", {"prefix": prefix.encode(), "list": True})
@@ -422,6 +463,8 @@ class Http(Json, unittest.TestCase):
     def request(self, method, path, body=None):
         connection = http.client.HTTPConnection("localhost", 8080, TIMEOUT_S)
         self.addCleanup(connection.close)
+        if self.token and method == "GET":
+            path += f"{'&' if '?' in path else '?'}view={self.token}"
         connection.request(method, f"/v1/{path}", body and json.dumps(body))
         return connection.getresponse()
 
@@ -437,6 +480,15 @@ class Http(Json, unittest.TestCase):
         while page["cursor"]:
             self.assertLess(time.monotonic(), deadline)
             yield (page := self.call(method, path, query | {"cursor": page["cursor"]}))
+
+    @contextlib.contextmanager
+    def view(self):
+        self.token = self.call("POST", "views")["view"]
+        yield int(self.call("PUT", f"views/{self.token}", {"ttl": "1m"})["view"])
+        self.assertEqual(self.call("GET", "range/count", {"prefix": "item/"})["count"], len(ITEMS))
+        self.assertEqual(self.request("POST", "views?ttl=11m").status, 400)
+        self.assertEqual(self.request("DELETE", f"views/{self.token}").status, 204)
+        self.assertEqual(self.request("PUT", f"views/{self.token}").status, 410)
 
     def get(self, key):
         response = self.request("GET", f"kv/{key}")
@@ -480,7 +532,8 @@ class JsonLines(Json):
     """A program that prints a line of JSON for each result."""
 
     def call(self, *arguments, text="", statuses=(0,)):
-        result = cluster.call([*self.program(), *arguments], text)
+        view = ["--view", str(self.token)] if self.token else []
+        result = cluster.call([*self.program(), *arguments, *view], text)
         self.assertIn(result.returncode, statuses, result)
         return [json.loads(line) for line in result.stdout.splitlines()]
 
@@ -509,6 +562,17 @@ class Command(JsonLines, unittest.TestCase):
     def program(self):
         return ["kv739", "--json", f"--timeout={TIMEOUT_S}000", f"--connect-timeout={TIMEOUT_S}000"]
 
+    @contextlib.contextmanager
+    def view(self):
+        self.token = token = self.call("view", "open")[0]["view"]
+        yield int(token)
+        self.assertEqual(self.call("range", "--prefix", "item/", "--count"), [{"count": len(ITEMS)}])
+        self.token = 0
+        self.call("view", "renew", token, "--ttl", "1m")
+        self.call("view", "close", token)
+        self.call("view", "renew", token, statuses=(7,))
+        self.assertEqual(len(self.call("scan", "item/", "--consistent")), 1)
+
     def get(self, key):
         return self.item(*self.call("get", key, statuses=(0, 1)))
 
@@ -533,10 +597,19 @@ class Program(JsonLines):
     """interface_program.c or .cc. Its arguments are the name of a call and that call's arguments.
 
     In each run, `update` prints the items that it has read, and reads the new value from its input.
+    `view` prints a token, and closes the view at the end of its input.
     """
 
     def program(self):
         return [fixture.OPTIONS.build / "tests/integration" / self.name]
+
+    @contextlib.contextmanager
+    def view(self):
+        process = self.start("view", "-")
+        self.token = int(process.stdout.readline())
+        yield self.token
+        process.stdin.close()
+        self.assertEqual(process.wait(), 0)
 
     def get(self, key):
         return self.item(*self.call("get", key))

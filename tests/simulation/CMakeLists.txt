@@ -17,7 +17,7 @@ set(range_sources sim_index_checks.cc world_quota.cc world_ranges.cc world_sessi
 set(workload_sources sim_buffered_store.cc sim_frames.cc sim_redis_keys.cc world_large_values.cc
   world_budgets.cc world_locks.cc world_range_deletes.cc world_redis.cc world_workload.cc
   sim_redis_listener.cc world_queues.cc sim_net_faults.cc world_health.cc sim_space.cc
-  world_tight_disks.cc sim_script_pool.cc world_sickness.cc)
+  world_tight_disks.cc sim_script_pool.cc world_sickness.cc world_views.cc)
 add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
   sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
   sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc

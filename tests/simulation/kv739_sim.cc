@@ -92,6 +92,8 @@ constexpr RareEvent kRareEvents[] = {
     {"incremental backups", &Result::incremental_backups},
     {"restore points", &Result::points},
     {"restore points pruned", &Result::pruned_points},
+    {"views", &Result::views},
+    {"views read twice", &Result::views_read},
     {"restores", &Result::restores},
     {"restores abandoned", &Result::abandoned},
     {"restores into new clusters", &Result::new_clusters},

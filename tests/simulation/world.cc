@@ -25,6 +25,7 @@
 #include "tests/simulation/world_ranges.h"
 #include "tests/simulation/world_redis.h"
 #include "tests/simulation/world_tight_disks.h"
+#include "tests/simulation/world_views.h"
 #include "tests/simulation/world_workload.h"
 #include "tests/support/history.h"
 #include "tests/support/nonce_watch.h"
@@ -136,7 +137,8 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
         std::pair(Fault::kLargeValues, &NewPressure),
         std::pair(Fault::kQueues, &NewQueueUsers),
-        std::pair(Fault::kTightDisks, &NewTightDisks)}) {
+        std::pair(Fault::kTightDisks, &NewTightDisks),
+        std::pair(Fault::kViews, &NewViewReaders)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }

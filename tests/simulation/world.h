@@ -98,7 +98,9 @@ struct Result {
   uint64_t incremental_backups = 0;
   uint64_t points = 0;
   uint64_t pruned_points = 0;
-  uint64_t restores = 0;  // in this cluster
+  uint64_t views = 0;
+  uint64_t views_read = 0;  // twice, and to the end
+  uint64_t restores = 0;    // in this cluster
   uint64_t abandoned = 0;
   uint64_t new_clusters = 0;
   uint64_t copies_put_back = 0;

@@ -35,6 +35,9 @@ void Cuts::Send(kv::Request request, uint64_t timeout, SimProgram::Done done) {
   if (const auto hold = BackupRequestOf<kv::HoldFeed>(request)) {
     checks_.OnHoldSent(request.group, *hold);
   }
+  if (BackupRequestOf<kv::MakeCut>(request)) {
+    return AskForCut(std::move(request), timeout, std::move(done));
+  }
   const auto round = BackupRequestOf<kv::CutRound>(request);
   if (!round) {
     return world_->clients().front()->Execute(std::move(request), nullptr,
@@ -54,6 +57,28 @@ void Cuts::Send(kv::Request request, uint64_t timeout, SimProgram::Done done) {
                                timeout, done = std::move(done)]() mutable {
     SendRound(std::move(request), *round, timeout, done);
   });
+}
+
+void Cuts::AskForCut(kv::Request request, uint64_t timeout,
+                     SimProgram::Done done) {
+  if (sends_rounds_) {
+    return world_->queue().Add(world_->now(), [done = std::move(done)] {
+      done(kv::Failure(kv::Code::kInvalidArgument, "an older program"));
+    });
+  }
+  // To the checks, the whole call is one round.
+  const kv::CutRound round{kv::CutRound::Round::kAlone, random_.Next()};
+  checks_.OnRoundSent(round);
+  world_->clients().front()->Execute(
+      std::move(request), nullptr,
+      [this, round, done = std::move(done)](kv::Result result) {
+        if (const auto answer = kv::DecodeBackupAnswer(result.value)) {
+          for (const auto& [group, cut] : answer->cuts)
+            checks_.OnRoundAnswered(group, round, {.cut = cut});
+        }
+        done(std::move(result));
+      },
+      timeout);
 }
 
 void Cuts::Strike(raft::GroupId group) {

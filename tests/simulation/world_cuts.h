@@ -24,6 +24,7 @@ class Cuts {
   void CheckFeeds();
 
  private:
+  void AskForCut(kv::Request request, uint64_t timeout, SimProgram::Done done);
   void Strike(raft::GroupId group);
   void Depose(SimServer* leader);
   void SendRound(kv::Request request, const kv::CutRound& round,
@@ -35,6 +36,8 @@ class Cuts {
   SimProgram& program_;
   BackupChecks& checks_;
   sim::SimRandom random_;
+  // Like those of earlier releases, the program sends the rounds itself.
+  const bool sends_rounds_ = random_.Chance(1, 2);
   uint64_t held_until_ = 0;  // rounds leave no earlier
   // Bytes of events, as of the last check.
   struct Feed {

@@ -105,6 +105,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
     {"sick-server", 0, 0},  // in most worlds that would be calm
+    {"views", 50, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -122,6 +123,7 @@ constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr uint64_t kHealthStream = 0x4ea174;
 constexpr uint64_t kSicknessStream = 0x51c4;
+constexpr uint64_t kViewStream = 0x71e3;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -184,7 +186,8 @@ void Reconcile(const Options& options, Profile* p) {
   for (size_t i = kApplicationKinds + 1; i < kApplicationKindsEnd; ++i) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
   }
-  if (requested(Fault::kQueues)) p->faults.set(kApplicationKinds);
+  if (requested(Fault::kQueues) || requested(Fault::kViews))
+    p->faults.set(kApplicationKinds);
   if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
   // Worlds that were asked for another kind keep their shape.
   if (p->has(Fault::kGrowth) || p->has(Fault::kRemovals) ||
@@ -226,7 +229,7 @@ void ReconcileTightDisks(const Options& options, sim::SimRandom* random,
          {Fault::kTightDisks, Fault::kSnapshots, Fault::kDelete, Fault::kCas,
           Fault::kLargeValues, Fault::kApplications, Fault::kTransactions,
           Fault::kExpiry, Fault::kWatch, Fault::kHashes, Fault::kRedis,
-          Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues}) {
+          Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues, Fault::kViews}) {
       kept.set(static_cast<size_t>(kind));
     }
     p->faults &= kept;
@@ -337,10 +340,16 @@ void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
 
 void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
   if (p->old_server >= 0 || options.earlier != nullptr) {
-    Drop({Fault::kRedis, Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues},
+    Drop({Fault::kRedis, Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues,
+          Fault::kViews},
          p);
   }
-  if (!p->has(Fault::kApplications)) Drop({Fault::kQueues}, p);
+  if (!p->has(Fault::kApplications)) Drop({Fault::kQueues, Fault::kViews}, p);
+  // A view trusts every replica's store to show all of its keys.
+  for (const Fault other : {Fault::kShortWalk, Fault::kHiddenKeys,
+                            Fault::kPoorMajority, Fault::kOldCopy}) {
+    if (p->has(other)) Drop({Fault::kViews}, p);
+  }
   // A deletion trusts the leader's store to show all of its keys.
   if (p->has(Fault::kHiddenKeys)) Drop({Fault::kRangeDeletes}, p);
   // These have links, disks, files or pages that are sized for small values.
@@ -461,9 +470,11 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
+  sim::SimRandom views(sim::SimRandom(options.seed + kViewStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
         i == static_cast<size_t>(Fault::kSickServer) ? sickness
+        : i == static_cast<size_t>(Fault::kViews)    ? views
         : i > static_cast<size_t>(Fault::kQueues)    ? health
         : i > static_cast<size_t>(Fault::kRanges)    ? workloads
         : i == static_cast<size_t>(Fault::kZones)    ? zones

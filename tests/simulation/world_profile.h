@@ -117,6 +117,7 @@ enum class Fault : uint8_t {
   kSlowSyncs,
   kTightDisks,  // see world_tight_disks.h
   kSickServer,  // see world_sickness.h
+  kViews,       // for the applications; see world_views.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

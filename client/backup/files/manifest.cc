@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <array>
-#include <bitset>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
+#include "kv/request/cut_run.h"
 
 namespace kv739::backup {
 namespace {
@@ -41,20 +41,7 @@ std::vector<uint64_t> ForEachSlot(const Cut& cut, Pick pick) {
 
 }  // namespace
 
-bool Cut::CoversAllSlots() const {
-  std::bitset<kv::kSlotCount> served;
-  for (const auto& [id, group] : groups) {
-    for (const kv::SlotRun& run : group.served) {
-      const uint64_t end = uint64_t{run.first} + run.count;
-      if (end > kv::kSlotCount) return false;
-      for (uint64_t slot = run.first; slot < end; ++slot) {
-        if (served[slot]) return false;
-        served[slot] = true;
-      }
-    }
-  }
-  return served.all();
-}
+bool Cut::CoversAllSlots() const { return kv::CoversAllSlots(groups); }
 
 std::vector<kv::Version> Cut::SlotSerials() const {
   return ForEachSlot(*this, [](const kv::GroupCut& group, const kv::SlotRun&) {

@@ -51,6 +51,10 @@ class Context {
   const std::string& key_namespace() const { return scope_.key_namespace; }
   // Data() continues this exported session.
   void ContinueSession(std::string token) { session_ = std::move(token); }
+  // Data() returns `data` from now on. The caller owns the old one.
+  kv739_client* ReplaceData(kv739_client* data) {
+    return std::exchange(data_, data);
+  }
   // Null unless Data() has succeeded.
   kv739_client* opened_data() const { return data_; }
 

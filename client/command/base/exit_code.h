@@ -13,7 +13,7 @@ enum ExitCode : int {
   kDegraded = 4,     // it answers, and something is wrong
   kUnknown = 5,      // nobody can say whether the write took effect
   kUnwritten = 6,    // done, and its output could not be written
-  kGone = 7,         // a watch's events are no longer stored
+  kGone = 7,         // a view, or a watch's events, are lost
   kLockLost = 8,
   // As in a shell.
   kCannotRun = 126,
@@ -30,7 +30,7 @@ inline constexpr char kExitCodeHelp[] =
     "  4  The cluster is degraded, or a backup is corrupt\n"
     "  5  The write or change may or may not have taken effect\n"
     "  6  The command succeeded, but its output could not be written\n"
-    "  7  The events after a watch's cursor are no longer stored\n"
+    "  7  A view, or the events after a watch's cursor, are lost\n"
     "  8  A lock or leadership was lost";
 
 }  // namespace kv739::command

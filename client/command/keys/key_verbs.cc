@@ -560,9 +560,14 @@ void AddKeyVerbs(Command* app, absl::string_view only) {
       added->add_option("KEY", a->key, "Key name")->required();
     }
     verb.take(added, a);
+    if (a->may_use_session && verb.takes_list)
+      AddViewOptions(added, &a->scan.view);
     added->callback([app, &verb, a] {
       if (verb.takes_list) CheckKeyList(a);
-      app->Choose([&verb, a](Context& c) { return RunKeyVerb(c, verb, a); });
+      app->Choose([&verb, a](Context& c) {
+        return RunInView(c, a->scan.view,
+                         [&](Context& in) { return RunKeyVerb(in, verb, a); });
+      });
     });
   }
 }

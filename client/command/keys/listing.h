@@ -6,6 +6,7 @@
 #include <string>
 
 #include "client/command/base/context.h"
+#include "client/command/base/view_options.h"
 
 namespace kv739::command {
 
@@ -15,6 +16,7 @@ struct ScanArguments {
   uint64_t limit = 0;  // 0: all
   bool nul = false;    // bytes as they are, each followed by NUL
   bool stale = false;
+  ViewArguments view = {};
 };
 // Page by page, in the store's order, or sorted on a terminal; none is no
 // failure.

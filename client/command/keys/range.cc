@@ -17,7 +17,7 @@ namespace {
 constexpr char kRangeHelp[] =
     "Prints keys in byte order, in the format of `scan`. FROM is the lower "
     "bound, also with --reverse; '' is no bound. --prefix and --after narrow "
-    "the range. A range is not a snapshot. It is fast within a sorted "
+    "the range. A range is fast within a sorted "
     "namespace or one {tag}; elsewhere each page searches all slots, and a "
     "note says so.\n"
     "--delete needs both FROM and TO, or --prefix; with --prefix, an empty "
@@ -146,10 +146,12 @@ void AddRange(Command* app) {
                 "kv739 range --prefix orders/ --limit 10 --after orders/17",
                 "kv739 range logs/2025 logs/2026 --delete"});
   AddRangeOptions(verb, w);
+  AddViewOptions(verb, &w->scan.view);
   verb->footer(kRangeHelp);
   verb->callback([app, w] {
     app->Choose([w, bounds = CheckedBounds(*w)](Context& c) {
-      return RunRange(c, *w, bounds);
+      return RunInView(c, w->scan.view,
+                       [&](Context& in) { return RunRange(in, *w, bounds); });
     });
   });
 }

@@ -9,10 +9,9 @@ namespace {
 
 constexpr char kExportHelp[] =
     "Writes the data to standard output and the count to standard error. "
-    "Without "
-    "--from, an export is not a snapshot: a key that changes during it may "
-    "have its old "
-    "or new value. JSON lines include the time to live that is left; CSV omits "
+    "Without --consistent or --from, a key that changes during the export may "
+    "have its old or new value. JSON lines include the time to live that is "
+    "left; CSV omits "
     "it, with a warning. "
     "The output is complete only if the exit status is 0. With "
     "--stale, the status is 4 if the server lacks some slots. --timeout "
@@ -47,7 +46,9 @@ void AddExport(Command* app) {
                 "kv739 export --stale --server db1:50051 > db1.jsonl",
                 "kv739 export --from backups/main --cut 12 > old.jsonl"});
   AddExportOptions(verb, a);
-  verb->callback([app, a, from = AddExportFromOptions(verb)] {
+  const ExportFrom from = AddExportFromOptions(verb);
+  AddViewOptions(verb, &a->view);
+  verb->callback([app, a, from] {
     const Action of_backup = from(*a);
     app->Choose(of_backup ? of_backup
                           : [a](Context& c) { return Export(c, *a); });

@@ -287,6 +287,8 @@ void Exporter::Summarize() const {
   err << "exported " << Count(keys_, "key")
       << (arguments_.stale
               ? " from one server; the latest writes may be missing"
+          : arguments_.view.wanted()
+              ? " as of one instant"
               : "; this is a scan, not a snapshot of one instant")
       << std::endl;
   if (collections_left_out_ > 0) {
@@ -316,7 +318,8 @@ void WarnOfOmittedTtls(const Context& context, uint64_t keys) {
 }
 
 int Export(Context& context, const ExportArguments& arguments) {
-  return Exporter(&context, arguments).Run();
+  return RunInView(context, arguments.view,
+                   [&](Context& in) { return Exporter(&in, arguments).Run(); });
 }
 
 }  // namespace kv739::command

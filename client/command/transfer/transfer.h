@@ -7,6 +7,7 @@
 
 #include "absl/time/time.h"
 #include "client/command/base/context.h"
+#include "client/command/base/view_options.h"
 #include "kv/net/tls.h"
 
 namespace kv739::command {
@@ -21,6 +22,7 @@ struct ExportArguments {
   bool base64 = false;
   bool stale = false;  // read `server` instead of the leaders
   std::string server;
+  ViewArguments view;
 };
 int Export(Context& context, const ExportArguments& arguments);
 // Of the keys with a time to live in a CSV export, if there are any.

@@ -44,6 +44,7 @@ from ._thread_state import ThreadState
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
 from ._values import Answer, Bytes, Duration, Stats, to_bytes
+from ._views import Views, open_view
 from ._wakeup import BaseAsyncClient, Done
 from ._watch import AsyncWatch
 
@@ -72,7 +73,7 @@ def connect_async(
     return AsyncClient(handle, loop)
 
 
-class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
+class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient, Views):
     """A connection to a cluster for one event loop. Its methods mirror those of Client.
 
     It is closed by close(), at the end of an `async with` block, or by garbage
@@ -115,6 +116,15 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient):
             quick.kv739_client_execute_batch_async, take, requests_of(operations),
             len(operations), milliseconds(timeout), _on_batch,
         )  # fmt: skip
+
+    async def view(
+        self, ttl: Duration = 30, *, token: Optional[int] = None, timeout: Optional[float] = None
+    ) -> "AsyncClient":
+        # Opening blocks, so it uses a handle that close() cannot free meanwhile.
+        own = open_view(self._current_handle(), ttl, token or 1, timeout)
+        if token is None:
+            own = await self._loop().run_in_executor(None, open_view, own, ttl, None, timeout)
+        return AsyncClient(own, self._loop())
 
     async def flush(self) -> None:
         """Waits until all earlier calls have completed."""

@@ -16,6 +16,7 @@ from ._requests import BlockingCalls, Convert, Operation, T, answers_of, request
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
 from ._values import Answer, Bytes, Duration, Stats, to_bytes
+from ._views import Views, open_view
 from ._watch import Watch
 
 
@@ -66,7 +67,7 @@ def ping(
     interruptible(lambda: lib.check(waiting.kv739_ping(name, timeout_ms)))
 
 
-class Client(BlockingCalls, BlockingRanges):
+class Client(BlockingCalls, BlockingRanges, Views):
     """A thread-safe connection to a cluster.
 
     It is closed by close(), at the end of a `with` block, or by garbage collection.
@@ -139,6 +140,17 @@ class Client(BlockingCalls, BlockingRanges):
         """Like keys(), but yields each key with what read() would return."""
         for page in self._pages(prefix, lib.STALE if stale else 0, timeout, answers=True):
             yield from page.entries
+
+    def view(
+        self, ttl: Duration = 30, *, token: Optional[int] = None, timeout: Optional[float] = None
+    ) -> "Client":
+        """Returns a client whose gets, scans, ranges and counts all show one instant.
+
+        The view is renewed until it is closed, and ends within `ttl` after the program has
+        died. Reads of a lost view raise GoneError. With another view's `token`, this only
+        reads that view.
+        """
+        return Client(interruptible(lambda: open_view(self._handle, ttl, token, timeout)))
 
     def stats(self) -> Stats:
         """Returns counters since the client was opened."""

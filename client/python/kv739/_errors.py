@@ -99,7 +99,7 @@ class Refused(Error):
 
 
 class GoneError(Error):
-    """The events that a watch needs are no longer stored. List the keys and watch again."""
+    """A view, or the events that a watch needs, are lost. Read the keys again."""
 
     code = -14
 

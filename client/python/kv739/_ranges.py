@@ -139,7 +139,7 @@ class BlockingRanges(lib.BaseClient):
 
         An empty bound is no bound. `start` is the lower bound, also in reverse. `prefix`
         restricts the range further. With keys_only=True, values are empty. As for keys(),
-        the result is not a snapshot, and `timeout` applies to each page.
+        only a view() shows one instant, and `timeout` applies to each page.
         """
         walk = _Walk(start, end, reverse, limit)
         while walk.more:

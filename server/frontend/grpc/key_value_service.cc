@@ -96,6 +96,12 @@ class KeyValueCall final : public DataCall<Request, Response>,
           "the metadata kv739-forward must be true or false");
     }
     if (!this->Accept(valid)) return;
+    // Only the embedded client can find the replicas that have a view.
+    if (operation.InView() || operation.action == kv::Action::kView)
+        [[unlikely]] {
+      if (!dispatcher->can_forward()) return this->Fail(NoEmbeddedClient());
+      return Forward(std::move(operation));
+    }
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();
@@ -132,11 +138,15 @@ class KeyValueCall final : public DataCall<Request, Response>,
  private:
   // Once: the answer to it is the caller's.
   void Forward(raft::GroupId group) {
-    may_forward_ = false;
     Operation operation;
     DecodeRequest(&this->request(), &operation).IgnoreError();  // as in Start()
     // That of the session, if it has one, whoever has the key.
     operation.group = group;
+    Forward(std::move(operation));
+  }
+  void Forward(Operation operation) {
+    may_forward_ = false;
+    wants_forward_ = true;
     this->loop()->dispatcher()->Execute(
         this->sender(), std::move(operation),
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this()),
@@ -193,6 +203,7 @@ KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
   AddMethod<v1::OpenSessionRequest, v1::OpenSessionResponse>(
       &service_, "OpenSession", few, forward);
   AddMethod<v1::ScanRequest, v1::ScanResponse>(&service_, "Scan", few, forward);
+  AddMethod<v1::ViewRequest, v1::ViewResponse>(&service_, "View", few, forward);
   AddPool<RangeCall>(&service_, "Range", few);
   AddPool<RangeJobCall<v1::CountRangeRequest>>(&service_, "CountRange", few);
   AddPool<RangeJobCall<v1::DeleteRangeRequest>>(&service_, "DeleteRange", few);

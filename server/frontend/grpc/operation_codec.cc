@@ -11,6 +11,7 @@
 #include "kv/base/invariant.h"
 #include "kv/request/range.h"
 #include "kv/request/transaction.h"
+#include "kv/request/view.h"
 #include "proto/item_codec.h"
 #include "server/request/range_bounds.h"
 
@@ -156,6 +157,10 @@ absl::Status DecodeParts(absl::string_view list,
   return absl::OkStatus();
 }
 
+void DecodeView(uint64_t token, kv::Options* out) {
+  if (token != 0) out->Set(kv::Option::kView, token);
+}
+
 template <typename Message>
 absl::Status DecodeBounds(const Message& in, kv::ScanRequest* out) {
   if (absl::Status known = CheckKnownFields(in); !known.ok()) return known;
@@ -235,6 +240,7 @@ v1::WatchEvent::Kind EncodeKind(kv::WatchEvent::Kind kind) {
 
 absl::Status DecodeRequest(v1::GetRequest* in, kv::Request* out) {
   out->action = kv::Action::kGet;
+  DecodeView(in->view(), &out->options);
   out->stale = in->consistency() == v1::STALE;
   out->key = std::move(*in->mutable_key());
   return absl::OkStatus();
@@ -263,6 +269,7 @@ absl::Status DecodeRequest(v1::OpenSessionRequest* in, kv::Request* out) {
 
 absl::Status DecodeRequest(v1::ScanRequest* in, kv::Request* out) {
   out->action = kv::Action::kScan;
+  DecodeView(in->view(), &out->options);
   out->stale = in->consistency() == v1::STALE;
   out->scan = std::make_shared<kv::ScanRequest>();
   out->scan->slot = in->slot();
@@ -323,11 +330,13 @@ absl::Status DecodeRequest(const v1::RangeRequest& in, kv::Request* out) {
   range.keys_only = in.keys_only();
   range.reverse = in.reverse();
   *out = kv::RangeRequest(std::move(range), in.consistency() == v1::STALE);
+  DecodeView(in.view(), &out->options);
   return status;
 }
 
 absl::Status DecodeRequest(const v1::CountRangeRequest& in, RangeTask* out) {
   out->kind = kv::KeyWalk::Kind::kCount;
+  DecodeView(in.view(), &out->options);
   out->stale = in.consistency() == v1::STALE;
   return DecodeBounds(in, &out->range);
 }
@@ -337,6 +346,12 @@ absl::Status DecodeRequest(const v1::DeleteRangeRequest& in, RangeTask* out) {
   absl::Status status = DecodeBounds(in, &out->range);
   if (!status.ok() || in.unbounded()) return status;
   return CheckBoundsOfDeletion({in.prefix(), in.from(), in.to()});
+}
+
+absl::Status DecodeRequest(v1::ViewRequest* in, kv::Request* out) {
+  const kv::Millis ttl = in->ttl_ms() != 0 ? in->ttl_ms() : kv::kDefaultViewTtl;
+  *out = kv::ViewRequest({in->view(), in->close() ? 0 : ttl});
+  return CheckKnownFields(*in);
 }
 
 absl::Status DecodeRequest(v1::Operation* in, kv::Request* out) {
@@ -392,6 +407,10 @@ void EncodeResponse(kv::Result* in, v1::WriteResponse* out) {
 }
 void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out) {
   out->set_session(in->session);
+}
+
+void EncodeResponse(kv::Result* in, v1::ViewResponse* out) {
+  out->set_view(in->version);
 }
 
 void EncodeResponse(kv::Result* in, v1::ScanResponse* out) {

@@ -13,8 +13,9 @@
 namespace kv739::server {
 
 inline kv::Result NoEmbeddedClient() {
-  return kv::Failure(kv::Code::kUnavailable,
-                     "this server cannot reach other servers for a range");
+  return kv::Failure(
+      kv::Code::kUnavailable,
+      "this server cannot reach other servers for a range or a view");
 }
 
 class RangeCall final : public DataCall<v1::RangeRequest, v1::RangeResponse>,

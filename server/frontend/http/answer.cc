@@ -35,8 +35,10 @@ FailureKind KindOf(kv::Code code) {
     case kOutOfRange:
       return {409, row.name, "nothing was written; check the key's value"};
     case kDataLoss:
-      return {410, row.name,
-              "start a new watch without the cursor and with list=true"};
+      return {
+          410, row.name,
+          "start a new watch without the cursor and with list=true, or open "
+          "a new view"};
     case kUnimplemented:
       return {501, row.name, "nothing was written; see /v1/status"};
     case kDeadlineExceeded:

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/text/operation_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/http/exceptions.h"
 #include "server/request/watch_opener.h"
@@ -43,16 +44,22 @@ KeyClient::KeyClient(const server::Dispatcher* dispatcher,
   }
 }
 
+absl::Status KeyClient::UseView(absl::string_view token) {
+  return SetOption(kv::Option::kView, token, &view_);
+}
+
 void KeyClient::Execute(kv::Request request, Done done,
                         Callback callback) const {
+  if (view_.mask() != 0) request.options = view_;
   dispatcher_->Execute(*sender_, server::Operation{std::move(request)},
                        std::make_shared<WaitingRoute>(
                            std::move(done), callback == Callback::kQuick,
                            dispatcher_->counts().get()));
 }
 
-void KeyClient::RunRange(const server::RangeTask& task,
+void KeyClient::RunRange(server::RangeTask task,
                          std::shared_ptr<server::RangeCaller> caller) const {
+  task.options = view_;
   server::RunRange(dispatcher_, *sender_, task, std::move(caller));
 }
 

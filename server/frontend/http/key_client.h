@@ -27,10 +27,13 @@ class KeyClient {
 
   KeyClient(const server::Dispatcher* dispatcher, const http::Request& request);
 
+  // All later requests read the view with this token.
+  absl::Status UseView(absl::string_view token);
+
   void Execute(kv::Request request, Done done,
                Callback callback = Callback::kQuick) const;
   // The route reports the outcome with Count().
-  void RunRange(const server::RangeTask& task,
+  void RunRange(server::RangeTask task,
                 std::shared_ptr<server::RangeCaller> caller) const;
   void Count(kv::Code outcome) const;
   // For kv::Watch::Open().
@@ -45,6 +48,7 @@ class KeyClient {
  private:
   const server::Dispatcher* dispatcher_;
   std::shared_ptr<server::Sender> sender_;
+  kv::Options view_;
 };
 
 }  // namespace kv739::http_frontend

@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "kv/request/view.h"
 #include "kv/text/operation_json.h"
 #include "kv/text/transaction_json.h"
 #include "server/frontend/http/admin/namespaces.h"
@@ -59,6 +60,8 @@ constexpr Parameter kTtlMs = {"ttl_ms", "Instead of ttl, in milliseconds",
                               Type::kUnsigned};
 constexpr Parameter kStale = {
     "stale", "Let any replica respond, possibly with old data", Type::kFlag};
+constexpr Parameter kView = {
+    "view", "Read the instant of the view with this token; see /v1/views"};
 constexpr Parameter kPageLimit = {
     "limit", "Maximum number of keys, 1 to 1000; default 100", Type::kCount,
     kLargestPage};
@@ -72,6 +75,7 @@ constexpr char kKeyIsMissing[] = "The key does not exist";
 constexpr char kIfVersionDiffers[] =
     "The key's version does not match if_version";
 constexpr char kValueIsTooLong[] = "The value is longer than 1,024,000 bytes";
+constexpr char kViewIsGone[] = "The view was closed, has expired or is lost";
 constexpr char kServersTooOld[] = "Some servers are too old for the request";
 constexpr char kNamespaceIsFull[] =
     "The key's namespace is full; nothing was written";
@@ -88,7 +92,12 @@ http::Response Asset(absl::string_view text, const char* type) {
 template <typename Handler>
 Route::Handler WithClient(Services* s, Handler handler) {
   return [s, handler](const RouteRequest& request, http::Reply reply) {
-    handler(s->ClientFor(request), request, std::move(reply));
+    KeyClient client = s->ClientFor(request);
+    if (const std::string* const token = request.parameters.Find("view")) {
+      const absl::Status valid = client.UseView(*token);
+      if (!valid.ok()) return reply(BadRequest(valid));
+    }
+    handler(client, request, std::move(reply));
   };
 }
 
@@ -117,6 +126,30 @@ void HandleTransaction(Services* s, const RouteRequest& request,
     if (refusal) return reply(*std::move(refusal));
   }
   RunTransaction(s->ClientFor(request), *transaction, std::move(reply));
+}
+
+void HandleView(const KeyClient& client, const RouteRequest& request,
+                http::Reply reply) {
+  kv::Step given{kv::Action::kView};
+  absl::Status status = ReadWriteOptions(request, &given);
+  if (request.method != "POST") {
+    status.Update(SetOption(kv::Option::kView, request.Tail(), &given.options));
+  }
+  if (!given.options.Has(kv::Option::kTtl) && request.method != "DELETE") {
+    given.options.Set(kv::Option::kTtl, kv::kDefaultViewTtl);
+  }
+  const kv::ViewHold hold{given.options.Get(kv::Option::kView),
+                          given.options.Get(kv::Option::kTtl)};
+  given.options.Clear(kv::Option::kTtl);
+  status.Update(kv::ValidateFields(given));
+  if (!status.ok()) return reply(BadRequest(status));
+  client.Execute(kv::ViewRequest(hold), [hold, reply = std::move(reply)](
+                                            kv::Result& result) mutable {
+    if (!result.ok()) return reply(Failure(result));
+    reply(hold.ttl_ms == 0 ? EmptyAnswer(204)
+                           : JsonAnswer({{"view", absl::StrCat(result.version)},
+                                         {"ttl_ms", hold.ttl_ms}}));
+  });
 }
 
 void HandleFolders(Services* s, const RouteRequest& request,
@@ -169,6 +202,7 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
                       kIfMatch,
                       kIfNoneMatch,
                       kStale,
+                      kView,
                       {"at_least",
                        "A session read: any replica that has reached this "
                        "version may respond. Pass KV739-At-Least of the last "
@@ -193,6 +227,7 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
                       nullptr,
                       {kAtLeastHeader}},
                      {404, kKeyIsMissing, nullptr, {kAtLeastHeader}},
+                     {410, kViewIsGone},
                      {412, "The key's version does not match If-Match"},
                      {501, kServersTooOld}}},
       {.method = "PUT",
@@ -272,8 +307,9 @@ std::vector<Route> ListingRoutes(Services* s) {
                       kPageLimit,
                       {"cursor", "The cursor returned with the previous page"},
                       kKeysOnly,
-                      kStale},
-       .responses = {{200, "One page of keys", "Page"}}},
+                      kStale,
+                      kView},
+       .responses = {{410, kViewIsGone}, {200, "One page of keys", "Page"}}},
       {.method = "GET",
        .path = "/v1/range",
        .handler = WithClient(s, GetRange),
@@ -287,8 +323,10 @@ std::vector<Route> ListingRoutes(Services* s) {
                        "The highest key first; from is still the lower bound",
                        Type::kFlag},
                       kKeysOnly,
-                      kStale},
-       .responses = {{200, "One page of keys", "RangePage"},
+                      kStale,
+                      kView},
+       .responses = {{410, kViewIsGone},
+                     {200, "One page of keys", "RangePage"},
                      {501, kServersTooOld}}},
       {.method = "DELETE",
        .path = "/v1/range",
@@ -311,8 +349,9 @@ std::vector<Route> ListingRoutes(Services* s) {
        .path = "/v1/range/count",
        .handler = WithClient(s, CountRange),
        .summary = "Count the keys of a range, for about 2 s",
-       .parameters = {kFrom, kTo, kPrefix, kCursor, kStale},
-       .responses = {{200, "What this request counted", "RangeCount"},
+       .parameters = {kFrom, kTo, kPrefix, kCursor, kStale, kView},
+       .responses = {{410, kViewIsGone},
+                     {200, "What this request counted", "RangeCount"},
                      {501, kServersTooOld}}},
       {.method = "GET",
        .path = "/v1/folders",
@@ -345,9 +384,11 @@ std::vector<Route> ListingRoutes(Services* s) {
                       {"offset", "The first element, from 0", Type::kUnsigned},
                       {"limit",
                        "Maximum number of elements, 1 to 1000; default 100",
-                       Type::kCount, kLargestPage}},
+                       Type::kCount, kLargestPage},
+                      kView},
        .responses = {{200, "Up to about 1 MB of elements", "Elements"},
-                     {404, kKeyIsMissing}}},
+                     {404, kKeyIsMissing},
+                     {410, kViewIsGone}}},
   };
 }
 
@@ -410,6 +451,32 @@ std::vector<Route> ManyKeyRoutes(Services* s) {
                       "too long for a long poll"},
                      {410, "The events after the cursor are no longer stored"},
                      {501, kServersTooOld}}},
+  };
+}
+
+std::vector<Route> ViewRoutes(Services* s) {
+  constexpr Parameter kToken = InPath("token", "As POST /v1/views returned it");
+  constexpr Parameter kTtl = {"ttl",
+                              "Time to live, from 1s to 10m; default 30s"};
+  return {
+      {.method = "POST",
+       .path = "/v1/views",
+       .handler = WithClient(s, HandleView),
+       .summary = "Open a view, whose reads all show one instant",
+       .parameters = {kTtl},
+       .responses = {{200, "The view", "View"}, {501, kServersTooOld}}},
+      {.method = "PUT",
+       .path = "/v1/views/{token}",
+       .handler = WithClient(s, HandleView),
+       .summary = "Renew a view",
+       .parameters = {kToken, kTtl},
+       .responses = {{200, "The view", "View"}, {410, kViewIsGone}}},
+      {.method = "DELETE",
+       .path = "/v1/views/{token}",
+       .handler = WithClient(s, HandleView),
+       .summary = "Close a view",
+       .parameters = {kToken},
+       .responses = {{204, "Success"}}},
   };
 }
 
@@ -709,7 +776,7 @@ std::vector<Route> ApiRoutes(Services* services,
     routes.push_back(ActionRoute(services, action));
   }
   for (const std::vector<Route>& more :
-       {ListingRoutes(services), ManyKeyRoutes(services),
+       {ListingRoutes(services), ManyKeyRoutes(services), ViewRoutes(services),
         StatusRoutes(services), AdminRoutes(services),
         PublicRoutes(services, worker),
         CompatibilityRoutes(&services->older)}) {

@@ -10,13 +10,18 @@
 
 namespace kv739::server {
 
-inline void ReplyToBackup(TaskContext& context, Operation& request,
-                          kv::BackupAnswer answer) {
+inline kv::Result BackupResult(const TaskContext& context,
+                               kv::BackupAnswer answer) {
   answer.generation = context.map()->generation;
   answer.serial = context.machine().last_version();
   kv::Result result;
   result.value = kv::EncodeBackupAnswer(answer);
-  context.Answer(request, std::move(result));
+  return result;
+}
+
+inline void ReplyToBackup(TaskContext& context, Operation& request,
+                          kv::BackupAnswer answer) {
+  context.Answer(request, BackupResult(context, std::move(answer)));
 }
 
 // For the failure of an entry or a read index. The client library repeats the

@@ -12,6 +12,7 @@
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
 #include "server/replica/backup/backup_reply.h"
+#include "server/replica/backup/cut_coordinator.h"
 #include "server/replica/backup/cut_leader.h"
 #include "server/replica/backup/key_counter.h"
 
@@ -39,10 +40,34 @@ std::vector<kv::ClusterFacts::Server> DescribeDisks(const kv::ClusterMap& map,
   return servers;
 }
 
+// Sends the answer to a round to group 0's leader. It takes a failure for
+// silence, because the group may have another leader.
+class CutCallSink final : public ReplySink {
+ public:
+  CutCallSink(TaskContext context, raft::NodeId to, uint64_t round)
+      : context_(context), to_(to), round_(round) {}
+
+  void Deliver(kv::Result result) override {
+    if (!result.ok()) return;
+    const CutReply reply{round_, context_.group(),
+                         *kv::DecodeBackupAnswer(result.value)};
+    context_.Send(to_, EncodeCutMessage(kv::kDirectoryGroup, reply));
+  }
+  void Flush() override {}
+
+ private:
+  TaskContext context_;
+  const raft::NodeId to_;
+  const uint64_t round_;
+};
+
 class BackupTask final : public ReplicaTask {
  public:
   explicit BackupTask(TaskContext context)
-      : context_(context), cuts_(context, this), counter_(context) {}
+      : context_(context),
+        cuts_(context, this),
+        counter_(context),
+        coordinator_(context, [this] { return Facts(); }) {}
 
   void OnRequest(Operation request) override {
     if (stopped_ || !context_.ready()) {
@@ -50,6 +75,8 @@ class BackupTask final : public ReplicaTask {
           request, kv::Failure(kv::Code::kUnavailable,
                                "the group's leader is not ready yet"));
     }
+    if (request.action == kv::Action::kView)
+      return Coordinate(std::move(request));
     if (entries_ >= kMaxBackupEntries) {
       return context_.Answer(
           request,
@@ -67,24 +94,34 @@ class BackupTask final : public ReplicaTask {
     counter_.OnApplied(*entry);
   }
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
-    if (const auto message = DecodeChecksumMessage(payload)) {
-      counter_.OnMessage(from, *message);
+    if (const auto count = DecodeChecksumMessage(payload)) {
+      counter_.OnMessage(from, *count);
     }
+    std::optional<CutMessage> message = DecodeCutMessage(payload);
+    if (!message || stopped_ || !context_.ready()) return;
+    std::visit([&](auto& one) { Take(from, std::move(one)); }, *message);
   }
 
   void Tick() override {
-    if (cuts_.busy()) Wake();
+    if (cuts_.busy() || coordinator_.busy()) Wake();
     counter_.Tick();
   }
-  void Advance() override { cuts_.Advance(); }
+  void Advance() override {
+    cuts_.Advance();
+    if (coordinator_.busy()) coordinator_.Advance();
+  }
   void OnRoleChanged(bool leads) override {
-    if (!leads) cuts_.Reset();
+    if (leads) return;
+    cuts_.Reset();
+    coordinator_.Reset();
   }
   void Stop() override {
     stopped_ = true;
-    cuts_.Reset();
+    OnRoleChanged(/*leads=*/false);
   }
-  bool Busy() const override { return cuts_.busy() || counter_.busy(); }
+  bool Busy() const override {
+    return cuts_.busy() || counter_.busy() || coordinator_.busy();
+  }
 
   void AddStats(ReplicaStats* stats) const override {
     stats->backup.named = Backups();
@@ -120,7 +157,33 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::CutRound& round) {
+    if (round.round == kv::CutRound::Round::kProbe) {
+      coordinator_.GiveWay(cuts_.MillisToWait());
+    } else if (round.round == kv::CutRound::Round::kResume &&
+               cuts_.IsPausedFor(round.id)) {
+      coordinator_.GiveWay(std::nullopt);
+    }
     cuts_.OnRound(std::move(request), round);
+  }
+
+  void Take(raft::NodeId from, CutCall call) {
+    Operation request{{{kv::Action::kControl}}};  // answered within the turn
+    request.sink = std::make_shared<CutCallSink>(context_, from, call.round);
+    call.cut.pause_ms = std::min(call.cut.pause_ms, kv::kMaxPauseMs);
+    cuts_.OnRound(std::move(request), call.cut);
+  }
+
+  // The entry would prolong a pause, and the message is repeated.
+  void Take(raft::NodeId /*from*/, HoldViews entry) {
+    if (context_.writes().paused()) return;
+    context_
+        .Propose(kv::Op::kView, kv::EncodeFields(ViewEntry(std::move(entry))))
+        .IgnoreError();
+  }
+
+  void Take(raft::NodeId from, CutReply reply) {
+    coordinator_.OnReply(from, std::move(reply));
+    Wake();
   }
 
   void Serve(Operation request, const kv::AskChecksums& ask) {
@@ -181,6 +244,20 @@ class BackupTask final : public ReplicaTask {
         std::move(request), [this](Operation& asked, const kv::Result& /*ok*/) {
           ReplyToBackup(context_, asked, {.facts = Facts()});
         }));
+  }
+
+  void Coordinate(Operation request) {
+    coordinator_.OnRequest(std::move(request));
+    Wake();
+  }
+
+  void Serve(Operation request, const kv::MakeCut& /*cut*/) {
+    if (!HasDirectory(request)) return;
+    if (context_.machine().directory()->feature_level >= kv::kViewLevel) {
+      return Coordinate(std::move(request));
+    }
+    context_.Answer(request, kv::Failure(kv::Code::kInvalidArgument,
+                                         "group 0 does not make cuts yet"));
   }
 
   void Serve(Operation request, const kv::ChangeRestore& change) {
@@ -336,6 +413,7 @@ class BackupTask final : public ReplicaTask {
   TaskContext context_;
   CutLeader cuts_;
   KeyCounter counter_;
+  CutCoordinator coordinator_;
   size_t entries_ = 0;
   bool stopped_ = false;
 };

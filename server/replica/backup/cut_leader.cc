@@ -7,6 +7,7 @@
 #include "kv/base/fields.h"
 #include "raft/planted.h"
 #include "server/replica/backup/backup_reply.h"
+#include "server/replica/backup/cut_message.h"
 
 namespace kv739::server {
 namespace {
@@ -36,6 +37,15 @@ std::vector<raft::NodeId> ChooseCounters(raft::CoreStatus core,
 }
 
 }  // namespace
+
+bool IsFinishingPieces(const kv::StateMachine& machine) {
+  const kv::OpenTransactions& open = machine.transactions();
+  const auto is_decided = [&open](const auto& part) {
+    return open.FindDecision(part.second->id.whole()) != nullptr;
+  };
+  return absl::c_any_of(open.prepared(), is_decided) &&
+         !KV739_PLANTED(X8_cut_between_pieces);
+}
 
 void CutLeader::OnRound(Operation request, const kv::CutRound& round) {
   using Round = kv::CutRound::Round;
@@ -121,6 +131,7 @@ void CutLeader::Read(Operation request, const kv::CutRound& round) {
   if (!pause_->cut) {
     const kv::Millis now = context_.now();
     kv::GroupCut cut = Describe(now);
+    ProposeView(round);
     if (round.checksum) {
       const auto at = ProposeCount(*round.checksum, now);
       if (!at.ok()) {
@@ -138,7 +149,7 @@ void CutLeader::Read(Operation request, const kv::CutRound& round) {
 void CutLeader::Resume(Operation request, const kv::CutRound& round) {
   const bool counts = IsUnbroken(round) && pause_->cut;
   const uint64_t name = counts ? pause_->name() : 0;
-  if (pause_ && pause_->id == round.id) EndPause();
+  if (IsPausedFor(round.id)) EndPause();
   if (!counts) return ReplyToBackup(context_, request, {kPauseEnded});
   if (KV739_PLANTED(B1_deposed_leader_answers)) {
     return ReplyToBackup(context_, request, {.pause = name});
@@ -170,6 +181,7 @@ void CutLeader::EndPause() {
 }
 
 void CutLeader::CutAlone(Operation request, const kv::CutRound& round) {
+  ProposeView(round);
   if (!round.checksum) {
     return context_.ConfirmLeadership(
         [this, request = std::move(request)](kv::Result result) mutable {
@@ -190,14 +202,8 @@ void CutLeader::CutAlone(Operation request, const kv::CutRound& round) {
   alone_.push_back({*at, std::move(request)});
 }
 
-// Even a group that has all slots finishes a large transaction in parts.
 void CutLeader::ReplyAlone(Operation& request, kv::GroupCut cut) {
-  const kv::OpenTransactions& open = context_.machine().transactions();
-  const auto is_decided = [&open](const auto& part) {
-    return open.FindDecision(part.second->id.whole()) != nullptr;
-  };
-  if (absl::c_any_of(open.prepared(), is_decided) &&
-      !KV739_PLANTED(X8_cut_between_pieces)) {
+  if (IsFinishingPieces(context_.machine())) {
     return ReplyToBackup(context_, request,
                          {"it is finishing a large transaction"});
   }
@@ -236,6 +242,14 @@ kv::GroupCut CutLeader::Describe(kv::Millis now) const {
     ++cut.served.back().count;
   }
   return cut;
+}
+
+// The view's first hold finds out whether this has succeeded.
+void CutLeader::ProposeView(const kv::CutRound& round) {
+  if (!round.opens_view) return;
+  context_
+      .Propose(kv::Op::kView, kv::EncodeFields(ViewEntry(OpenView{round.id})))
+      .IgnoreError();
 }
 
 absl::StatusOr<raft::LogPosition> CutLeader::ProposeCount(

@@ -14,6 +14,9 @@
 
 namespace kv739::server {
 
+// Even a group that has all slots finishes a large transaction in parts.
+bool IsFinishingPieces(const kv::StateMachine& machine);
+
 class CutLeader {
  public:
   // `task` passes its hooks on.
@@ -27,6 +30,8 @@ class CutLeader {
   // The term has ended, or the replica stops.
   void Reset();
 
+  uint32_t MillisToWait() const;  // until it may pause again
+  bool IsPausedFor(uint64_t id) const { return pause_ && pause_->id == id; }
   bool busy() const { return pause_.has_value() || !alone_.empty(); }
   void AddStats(BackupStats* stats) const;
 
@@ -52,10 +57,10 @@ class CutLeader {
   void CutAlone(Operation request, const kv::CutRound& round);
   void ReplyAlone(Operation& request, kv::GroupCut cut);
 
-  uint32_t MillisToWait() const;
   bool IsUnbroken(const kv::CutRound& round) const;
   void EndPause();
   kv::GroupCut Describe(kv::Millis now) const;
+  void ProposeView(const kv::CutRound& round);
   absl::StatusOr<raft::LogPosition> ProposeCount(const kv::ChecksumScope& scope,
                                                  kv::Millis now);
 

@@ -24,6 +24,7 @@ class Flusher;
 class Replica;
 class SnapshotSpace;
 class SnapshotStore;
+class ViewMemory;
 struct SnapshotOptions;
 struct Turn;
 
@@ -48,6 +49,7 @@ struct SnapshotContext {
   SnapshotFetcher* fetcher = nullptr;  // null: nothing is ever received
   // Null: every snapshot fits.
   std::shared_ptr<SnapshotSpace> space;
+  std::shared_ptr<ViewMemory> view_memory;  // of all loops
   std::string install_dir;
   // Closed when the host stops. What runs in the background is inside.
   std::shared_ptr<Gate> gate;

@@ -23,6 +23,7 @@ kv739_tests(server_host_tests
     host/observed_host_test.cc host/large_and_cold_host_test.cc ${replica_tests}
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
     host/data_model_host_test.cc host/backup_host_test.cc host/namespace_host_test.cc
+    host/view_host_test.cc
   SECOND ${replica_tests}
   COVERS server/host/ server/replica/ server/base/ server/os/
   LIBS kv739_host_cluster kv739_backup LABELS unit host)
@@ -33,6 +34,8 @@ kv739_add_test(host_snapshot_test server_host_tests ARGS snapshot_host_test.cc
 kv739_add_test(slots_host_test server_host_tests ARGS slots_host_test.cc
   LABELS unit host TIMEOUT 300)
 kv739_add_test(backup_host_test server_host_tests ARGS backup_host_test.cc
+  LABELS unit host TIMEOUT 300)
+kv739_add_test(view_host_test server_host_tests ARGS view_host_test.cc
   LABELS unit host TIMEOUT 300)
 kv739_add_test(namespace_host_test server_host_tests ARGS namespace_host_test.cc
   LABELS unit host TIMEOUT 300)
