@@ -7,6 +7,7 @@
 #include "client/api/requests.h"
 #include "client/background.h"
 #include "kv/request/view.h"
+#include "client/now.h"
 
 namespace kv739::client {
 namespace {

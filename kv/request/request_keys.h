@@ -45,7 +45,7 @@ void ForEachKey(const Request& request, Visit visit) {
     case ActionRow::Kind::kInternal:
       return visit(request.key, row.role, kNoStep);
     case ActionRow::Kind::kSession:
-    case ActionRow::Kind::kView:
+    case ActionRow::Kind::kViewHold:
       return;
   }
 }

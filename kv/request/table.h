@@ -146,7 +146,7 @@ struct ActionRow {
     kQueue,        // the body is a QueuePlace; only in frames
     kAwait,        // the body is an AwaitedVersion; only in frames
     kRedisBatch,   // the value is for the Redis front end; only from servers
-    kView,         // the body is a ViewHold
+    kViewHold,     // the body is a ViewHold
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -285,7 +285,7 @@ constexpr ActionRow Describe(Action action) {
               .level = kRedisBatchLevel};
     case Action::kView:  // with Option::kView, it asks for the ViewSlots
       return {.name = "view",
-              .kind = ActionRow::Kind::kView,
+              .kind = ActionRow::Kind::kViewHold,
               .role = Role::kReader,
               .options = MaskOf(Option::kView),
               .level = kViewLevel};

@@ -185,6 +185,6 @@ void ViewTask::AddStats(ReplicaStats* stats) const {
 }
 
 const TaskType kViewTask{NewTask<ViewTask>, kv::Op::kView, std::nullopt,
-                         kv::ActionRow::Kind::kView};
+                         kv::ActionRow::Kind::kViewHold};
 
 }  // namespace kv739::server
