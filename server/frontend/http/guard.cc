@@ -132,7 +132,7 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
   }
   if (IsPublic(access)) return std::nullopt;
   const absl::Status has_role =
-      access == Access::kKnown || access == Access::kWrite
+      access < Access::kRead || access == Access::kWrite
           ? rules_.access->CheckKnown(request.caller)
           : rules_.access->Check(request.caller, access == Access::kRead
                                                      ? Role::kReader
@@ -150,7 +150,7 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
         "send the request from a program or from this server's console");
   }
   // It does not matter then where he is.
-  if (request.caller != nullptr) return std::nullopt;
+  if (request.caller != nullptr || access == Access::kHold) return std::nullopt;
   return JudgeByHost(request, access);
 }
 

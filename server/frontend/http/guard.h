@@ -38,6 +38,7 @@ class Guard {
     kAnybody,   // what is no secret
     kOptional,  // anybody; the handler reads the credentials
     kKnown,     // a caller with any role
+    kHold,      // the same, but not another site's page: it takes resources
     kRead,      // of all keys
     // A write of keys. The dispatcher checks the role, as it does for reads of
     // keys, whose routes need kKnown.

@@ -82,6 +82,11 @@ TEST_F(GuardTest, PagesOfOtherSitesDoNotWrite) {
   EXPECT_EQ(Ask(Access::kRead, {host, {"origin", "http://evil.example"}}), 0);
 }
 
+TEST_F(GuardTest, OtherHostsOpenViewsButPagesOfOtherSitesDoNot) {
+  EXPECT_EQ(Ask(Access::kHold, {}, "192.0.2.7"), 0);
+  EXPECT_EQ(Ask(Access::kHold, {{"sec-fetch-site", "cross-site"}}), 403);
+}
+
 TEST_F(GuardTest, TheConsoleWritesThroughAProxyThatReplacesHost) {
   const std::pair<std::string, std::string> host = {"host", "127.0.0.1:8080"};
   const std::pair<std::string, std::string> origin = {"origin",
