@@ -4,6 +4,7 @@
 #include <string>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "kv/base/coding.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/supervisor_protocol.h"
@@ -20,6 +21,7 @@
 #include "server/peer/message_codec.h"
 #include "server/replica/audit/audit.h"
 #include "server/replica/backup/checksum_message.h"
+#include "server/replica/backup/cut_message.h"
 #include "server/replica/transaction/transaction_message.h"
 #include "server/rpc/snapshot_codec.h"
 #include "tests/fuzz/fuzz.h"
@@ -52,6 +54,7 @@ void Values(absl::string_view bytes) {
   }
   kv::DecodeBackupAnswer(bytes);
   server::DecodeChecksumMessage(bytes);
+  server::DecodeCutMessage(absl::StrCat(server::kCutMessageFormat, bytes));
 }
 
 void Commands(absl::string_view bytes) {

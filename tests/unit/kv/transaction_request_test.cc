@@ -49,11 +49,12 @@ std::vector<std::string> KeysAndRoles(const Request& request) {
   return keys;
 }
 
-TEST(ForEachKey, EveryActionOfAClientButASessionNamesAKey) {
+TEST(ForEachKey, EveryActionButThoseOfSessionsAndViewsNamesAKey) {
   for (const Action action : kActions) {
     Request request{{action, "k"}};
     request.scan = std::make_shared<ScanRequest>();
-    EXPECT_EQ(KeysAndRoles(request).empty(), action == Action::kOpenSession)
+    EXPECT_EQ(KeysAndRoles(request).empty(),
+              action == Action::kOpenSession || action == Action::kView)
         << request.row().name;
   }
 }

@@ -409,6 +409,28 @@ TEST(Metrics, MergeTheBackupsOfAllGroups) {
   EXPECT_FALSE(samples.contains(R"(kv739_backup_age_seconds{name="failed"})"));
 }
 
+TEST(Metrics, CoverViews) {
+  ReplicaStats replica;
+  replica.group = raft::GroupId(1);
+  replica.views.open = 2;
+  replica.views.oldest_ms = 1500;
+  replica.views.memory_bytes = 4096;
+  replica.views.dropped[ViewStats::kDisk] = 3;
+  MetricsSource source;
+  source.host.emplace().replicas = {replica};
+  const auto samples = Samples(prometheus::TextSerializer().Serialize(
+      MakeMetricFamilies(source, [](raft::NodeId) { return ""; })));
+  for (const auto& [name, value] : std::map<std::string, double>{
+           {R"(kv739_views{group="1"})", 2},
+           {R"(kv739_view_oldest_seconds{group="1"})", 1.5},
+           {"kv739_view_memory_bytes", 4096},
+           {R"(kv739_views_dropped_total{group="1",reason="disk"})", 3},
+           {R"(kv739_views_dropped_total{group="1",reason="fault"})", 0}}) {
+    ASSERT_TRUE(samples.contains(name)) << name;
+    EXPECT_DOUBLE_EQ(samples.at(name), value) << name;
+  }
+}
+
 TEST(Metrics, PassPrometheusOwnLinter) {
   if (test::ToolPath("promtool").empty())
     GTEST_SKIP() << "needs promtool (package prometheus)";
