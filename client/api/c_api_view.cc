@@ -6,8 +6,8 @@
 #include "client/api/handle.h"
 #include "client/api/requests.h"
 #include "client/background.h"
-#include "kv/request/view.h"
 #include "client/now.h"
+#include "kv/request/view.h"
 
 namespace kv739::client {
 namespace {

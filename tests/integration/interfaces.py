@@ -566,7 +566,8 @@ class Command(JsonLines, unittest.TestCase):
     def view(self):
         self.token = token = self.call("view", "open")[0]["view"]
         yield int(token)
-        self.assertEqual(self.call("range", "--prefix", "item/", "--count"), [{"count": len(ITEMS)}])
+        counted = self.call("range", "--prefix", "item/", "--count")
+        self.assertEqual(counted, [{"count": len(ITEMS)}])
         self.token = 0
         self.call("view", "renew", token, "--ttl", "1m")
         self.call("view", "close", token)

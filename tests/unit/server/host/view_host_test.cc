@@ -288,8 +288,7 @@ TEST_F(ViewHostTest, AnOlderProgramGetsTheNextPause) {
 }
 
 TEST(ViewMemoryTest, CountsOnlyBuffersThatAreWrittenOutAndEachOnce) {
-  const auto engine =
-      kv::NewBufferedEngine(kv::NewMemoryEngine(), {});
+  const auto engine = kv::NewBufferedEngine(kv::NewMemoryEngine(), {});
   const auto write = [&engine](const char* key) {
     const auto batch = engine->NewBatch();
     batch->Put(key, std::string(100'000, 'v'));
