@@ -122,6 +122,7 @@ enum class Fault : uint8_t {
   kGroupsOfThree,  // at the start
   kResizes,
   kCatchUp,  // see world_catch_up.h
+  kViews,    // for the applications; see world_views.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
