@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "client/backup/backup_run.h"
+#include "kv/request/backup_status.h"
 
 namespace kv739::backup {
 namespace {
@@ -106,6 +107,7 @@ absl::Status FollowBackup(Environment* environment, Repository* repository,
       break;
     }
     if (lost) LoseChain(status, &job);
+    if (!lost) holder.SetDelay(kv::kDelayOfStorage, /*now=*/true);
     environment->OnWarning(absl::StrCat(
         status.message(), lost ? "; there will be no new restore point until "
                                  "all keys are copied again"

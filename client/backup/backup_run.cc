@@ -517,6 +517,7 @@ void BackupRun::Progressed() {
 absl::Status BackupRun::CheckPatience() {
   const BaseCopier& base = chains_.back().base;
   const bool awaits_points = continuous_ && chains_.front().has_point();
+  if (continuous_ && !awaits_points) job_.holder->SetDelay(kv::kDelayOfCopy);
   if (!awaits_points &&
       (base.progressed_at() > progressed_at_ ||
        (last_failure_.ok() && feed_->progressed_at() > progressed_at_))) {
@@ -530,6 +531,14 @@ absl::Status BackupRun::CheckPatience() {
   }
   const uint64_t now = cluster_.now();
   const uint64_t ms = (now - progressed_at_) / kMicrosPerMilli;
+  if (awaits_points && ms >= 2 * options_.point_every_ms) {
+    const bool reads = feed_->progressed_at() > progressed_at_;
+    job_.holder->SetDelay(
+        absl::StrContains(last_failure_.message(), "pause was too recent")
+            ? kv::kDelayOfPauses
+        : point_ && reads ? kv::kDelayOfChanges
+                          : kv::kDelayOfGroups);
+  }
   if (continuous_ ? now < warn_at_ : ms < options_.patience_ms) {
     return absl::OkStatus();
   }

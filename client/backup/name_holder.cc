@@ -36,6 +36,9 @@ kv::HoldFeed NameHolder::RequestFor(raft::GroupId group) {
                     .lifetime_ms = info_.mode == kv::BackupInfo::Mode::kOnce
                                        ? kLifetimeOfOneBackupMs
                                        : kv::kMaxBackupLifetimeMs};
+  hold.info.holder =
+      info_.holder.substr(0, kv::kMaxBackupHolderBytes - delay_.size()) +
+      delay_;
   if (saved_) hold.saved = saved_->contains(group) ? saved_->at(group) : 0;
   return hold;
 }
@@ -111,7 +114,15 @@ void NameHolder::SetSaved(const Serials& saved) {
 void NameHolder::SetPoint(uint64_t unix_ms) {
   info_.point_unix_ms = std::max(info_.point_unix_ms, unix_ms);
   info_.chain_lost = false;
+  delay_.clear();
   renew_at_ = 0;
+}
+
+void NameHolder::SetDelay(absl::string_view delay, bool now) {
+  delay_ = absl::StrCat(kv::kBackupDelayed, delay);
+  if (!now || !held_) return;
+  cluster_.TellAll(std::vector(groups_),
+                   [this](raft::GroupId group) { return RequestFor(group); });
 }
 
 void NameHolder::SetChainLost() {

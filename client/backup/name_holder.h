@@ -32,6 +32,8 @@ class NameHolder {
   void SetSaved(const Serials& saved);
   void SetPoint(uint64_t unix_ms);
   void SetChainLost();
+  // Until the next point. `now`: tell the groups, since no Advance() follows.
+  void SetDelay(absl::string_view delay, bool now = false);
   // Instead of Acquire(): lists the name in `kv739 status`, so that its alerts
   // fire, but keeps no events. Leaves another program's name alone.
   void ReportRefusal(const kv::ClusterFacts& facts);
@@ -51,6 +53,7 @@ class NameHolder {
   Cluster& cluster_;
   kv::BackupInfo info_;
   const uint64_t id_;
+  std::string delay_;  // the end of the holder
   uint64_t sequence_ = 0;
   std::optional<Serials> saved_;
   std::vector<raft::GroupId> groups_;  // that may know the name

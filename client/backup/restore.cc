@@ -52,11 +52,13 @@ class RestoreRun {
     if (status.ok() && !result_.resumed) status = CheckEmpty();
     if (status.ok() && !options_.without_namespaces) status = CheckNamespaces();
     if (!status.ok()) return status;
-    const absl::StatusOr<SourceSurvey> survey =
-        source_.Survey(target_.facts(), /*checks_room=*/!result_.resumed);
+    const absl::StatusOr<SourceSurvey> survey = source_.Survey(
+        target_.facts(), /*checks_room=*/!target_.facts().restore.running);
     if (!survey.ok()) return survey.status();
-    if (!survey->example.empty()) status = CheckLevel(*survey);
-    if (survey->keys + survey->expired == 0) status = CheckUnmatchedPrefix();
+    if (!target_.is_standby()) {
+      if (!survey->example.empty()) status = CheckLevel(*survey);
+      if (survey->keys + survey->expired == 0) status = CheckUnmatchedPrefix();
+    }
     if (!status.ok()) return status;
     expected_ = survey->persistent;
     result_.keys = survey->keys;
@@ -81,9 +83,14 @@ class RestoreRun {
       status = Begin(/*restarts=*/true);
       if (status.ok()) status = Fill(/*deletes=*/true);
     }
+    if (target_.is_standby()) return status;
     // After the keys, so that an abandoned restore leaves no namespaces.
     if (status.ok()) status = RestoreNamespaces();
-    if (status.ok() && options_.with_tokens) status = RestoreTokens();
+    if (status.ok() && options_.with_tokens) {
+      const auto added = RestoreTokens(&cluster_, source_.chain());
+      result_.tokens = added.value_or(0);
+      status = added.status();
+    }
     const ChainHead& head = source_.chain().head;
     if (status.ok() && source_.source_prefix() == head.prefix &&
         target_.restore().prefix == head.prefix &&
@@ -211,7 +218,7 @@ class RestoreRun {
     if (KV739_PLANTED(B7_opened_before_the_end) && status.ok()) {
       return target_.Open(kFinishRestore);
     }
-    if (!status.ok()) return status;
+    if (!status.ok() || source_.only_changes()) return status;
     // Whatever the point has was written again, with a higher version.
     if (deletes) {
       const absl::StatusOr<uint64_t> deleted =
@@ -237,8 +244,12 @@ class RestoreRun {
     if (restore.next_slot == kv::kSlotCount) return absl::OkStatus();
     RestoreWriter writer(&cluster_, restore.id, options_.batch_bytes);
     writer.SetOwners(target_.facts().owners);
+    // A transaction that only puts reads no old values.
+    RestoreWriter eraser(&cluster_, restore.id, options_.batch_bytes);
+    eraser.SetOwners(target_.facts().owners);
     const auto note = [&](uint32_t next_slot) {
       absl::Status status = writer.Drain();
+      if (status.ok()) status = eraser.Drain();
       if (status.ok()) status = target_.Note(restore.floor, next_slot);
       writer.SetOwners(target_.facts().owners);
       return status;
@@ -252,7 +263,8 @@ class RestoreRun {
         if (!noted.ok()) return noted;
         note_at = cluster_.After(options_.progress_every_ms);
       }
-      return writer.Put(key);
+      return key.deleted ? eraser.Delete(key.slot, std::string(key.key))
+                         : writer.Put(key);
     });
     return status.ok() ? note(kv::kSlotCount) : status;
   }
@@ -262,22 +274,6 @@ class RestoreRun {
         CreateNamespaces(&cluster_, namespaces_);
     result_.namespaces = created.value_or(0);
     return created.status();
-  }
-
-  absl::Status RestoreTokens() {
-    for (const std::string& token : source_.chain().tokens) {
-      const absl::StatusOr<kv::BackupAnswer> answer =
-          cluster_.Ask(kMetadataGroup, kv::RestoreToken{token});
-      if (!answer.ok()) return answer.status();
-      if (answer->rejection.empty()) {
-        ++result_.tokens;
-      } else {
-        cluster_.environment().OnWarning(
-            absl::StrCat("a token was left out: ",
-                         absl::Utf8SafeCHexEscape(answer->rejection)));
-      }
-    }
-    return absl::OkStatus();
   }
 
   Cluster& cluster_;
@@ -292,6 +288,31 @@ class RestoreRun {
 };
 
 }  // namespace
+
+absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain) {
+  uint64_t added = 0;
+  for (const std::string& token : chain.tokens) {
+    const absl::StatusOr<kv::BackupAnswer> answer =
+        cluster->Ask(kMetadataGroup, kv::RestoreToken{token});
+    if (!answer.ok()) return answer.status();
+    if (answer->rejection.empty()) {
+      ++added;
+    } else {
+      cluster->environment().OnWarning(
+          absl::StrCat("a token was left out: ",
+                       absl::Utf8SafeCHexEscape(answer->rejection)));
+    }
+  }
+  return added;
+}
+
+absl::Status WriteStandbyStep(Cluster* cluster, RestoreSource* source,
+                              RestoreTarget* target,
+                              const RestoreOptions& options) {
+  RestoreRun run(cluster, source, target, options);
+  const absl::Status status = run.Check();
+  return status.ok() ? run.Run() : status;
+}
 
 absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
                                             Repository* repository,

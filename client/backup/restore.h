@@ -60,6 +60,16 @@ absl::StatusOr<RestoreResult> RestoreBackup(Environment* environment,
                                             Storage* scratch,
                                             const RestoreOptions& options);
 
+class Cluster;
+class RestoreSource;
+class RestoreTarget;
+// Checks and writes one step of a standby, and leaves its keys closed.
+absl::Status WriteStandbyStep(Cluster* cluster, RestoreSource* source,
+                              RestoreTarget* target,
+                              const RestoreOptions& options);
+// Returns how many the cluster has accepted, and warns of the others.
+absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain);
+
 struct AbandonResult {
   // None if the cluster only awaited a restore.
   std::optional<kv::Restore> restore;

@@ -123,15 +123,7 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
     return absl::NotFoundError(
         absl::StrCat(name->ToString(), " is not a restore point"));
   }
-  source.chain_ = *std::move(chain);
-  const Cut& cut = *source.chain_.newest_point;
-  const std::optional<CountedCut>& counted = source.chain_.newest_counted;
-  source.point_ = {source.chain_.newest_number, cut.unix_ms, name->ToString(),
-                   !options.point.loose && counted && counted->cut == cut};
-  source.clocks_ = cut.SlotClocks();
-  description.source =
-      repository->storage().url().substr(0, kv::kMaxRestoreSourceBytes);
-  description.point = name->number;
+  source.SetPoint(*name, *std::move(chain));
   // A point that was asked for has the inverted hash, so that Choose() does not
   // take it for the newest. Any way to name the same point resumes its restore.
   const uint64_t hash = source.HashArguments(*name);
@@ -140,7 +132,6 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
   description.arguments = running == hash || running == ~hash ? running
                           : options.point.is_newest()         ? hash
                                                               : ~hash;
-  description.replaces = options.replace;
   const absl::Status mapped = source.MapPrefix();
   if (!mapped.ok()) return mapped;
   source.Announce();
@@ -150,6 +141,31 @@ absl::StatusOr<RestoreSource> RestoreSource::Open(
                      ", is from another cluster or from before a recovery"));
   }
   return source;
+}
+
+RestoreSource::RestoreSource(Environment* environment, Repository* repository,
+                             Storage* scratch, const RestoreOptions* options,
+                             kv::SlotFunction function, StandbyStep step)
+    : RestoreSource(environment, repository, scratch, options) {
+  function_ = function;
+  since_ = std::move(step.since);
+  catalog_ = std::move(step.catalog);
+  source_prefix_ = description_.prefix = step.chain.head.prefix;
+  SetPoint(step.point, std::move(step.chain));
+}
+
+void RestoreSource::SetPoint(const FileName& name, Chain chain) {
+  chain_ = std::move(chain);
+  const Cut& cut = *chain_.newest_point;
+  const std::optional<CountedCut>& counted = chain_.newest_counted;
+  point_ = {
+      chain_.newest_number, cut.unix_ms, name.ToString(),
+      !options_->point.loose && !since_ && counted && counted->cut == cut};
+  clocks_ = cut.SlotClocks();
+  description_.source =
+      repository_->storage().url().substr(0, kv::kMaxRestoreSourceBytes);
+  description_.point = name.number;
+  description_.replaces = options_->replace;
 }
 
 absl::StatusOr<FileName> RestoreSource::Choose(
@@ -210,7 +226,7 @@ void RestoreSource::Announce() const {
 }
 
 absl::Status RestoreSource::Advise(const absl::Status& status) const {
-  if (!absl::IsDataLoss(status)) return status;
+  if (!absl::IsDataLoss(status) || restore_ == 0) return status;
   const std::optional<FileName> whole = NewestWholePoint(repository_, catalog_);
   return absl::DataLossError(absl::StrCat(
       status.message(), "; ",
@@ -222,9 +238,9 @@ absl::Status RestoreSource::Advise(const absl::Status& status) const {
 absl::Status RestoreSource::Read(
     uint32_t first_slot, Progress::Phase phase,
     absl::FunctionRef<absl::Status(const Record&)> visit) {
-  const std::unique_ptr<StateReader> state =
-      StateReader::Create(repository_, scratch_, chain_, *chain_.newest_point,
-                          {options_->point.loose, first_slot, options_->merge});
+  const std::unique_ptr<StateReader> state = StateReader::Create(
+      repository_, scratch_, chain_, *chain_.newest_point,
+      {options_->point.loose, first_slot, options_->merge, since_});
   Progress progress{phase, first_slot, kv::kSlotCount};
   for (bool prepared = false; !prepared;) {
     if (environment_->stop_requested()) return Stopped();
@@ -256,11 +272,12 @@ bool RestoreSource::Map(const Record& record, RestoredKey* out) {
   absl::StrAppend(&key_, owner.substr(source_prefix_.size()));
   if (kv::IsPageKey(record.key)) key_ = kv::WithOwner(record.key, key_);
   kv::ItemView item = record.item();
-  if (options_->replace) {
+  if (options_->replace && restore_ != 0) {
     RenumberCollection(generation_, restore_, item.type, &key_, &item.value,
                        &root_);
   }
-  *out = {item, key_, kv::SlotOf(function_, key_), record.slot};
+  *out = {item, key_, kv::SlotOf(function_, key_), record.slot,
+          !record.exists()};
   out->version = 0;
   if (record.expiry != 0) {
     const kv::Millis left =
@@ -293,7 +310,7 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         all_bytes += record.key.size() + record.value.size();
         RestoredKey key;
         if (!Map(record, &key)) return absl::OkStatus();
-        if (HasExpired(key)) {
+        if (HasExpired(key) || key.deleted) {
           ++survey.expired;
           return absl::OkStatus();
         }
@@ -339,7 +356,7 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
 absl::Status RestoreSource::CheckNewest(const kv::ClusterFacts& target,
                                         bool is_empty) const {
   const uint64_t generation = chain_.head.generation;
-  if (!options_->point.is_newest() ||
+  if (!options_->point.is_newest() || since_ ||
       (!is_empty && generation != target.generation))
     return absl::OkStatus();
   const auto chains = ListChains(repository_, catalog_);
@@ -397,8 +414,13 @@ absl::Status RestoreSource::ForEach(
     absl::FunctionRef<absl::Status(const RestoredKey&)> visit) {
   return Read(first_slot, Progress::Phase::kWriting, [&](const Record& record) {
     RestoredKey key;
-    return Map(record, &key) && !HasExpired(key) ? visit(key)
-                                                 : absl::OkStatus();
+    if (!Map(record, &key)) return absl::OkStatus();
+    if (HasExpired(key)) {
+      // The target may have an earlier value, with a later date or none.
+      key.deleted = since_ && !KV739_PLANTED(B8_expired_key_is_skipped);
+      if (!key.deleted) return absl::OkStatus();
+    }
+    return visit(key);
   });
 }
 

@@ -20,6 +20,7 @@ struct RestoredKey : kv::ItemView {
   absl::string_view key;     // in the target
   kv::Slot slot = 0;         // in the target
   kv::Slot source_slot = 0;  // in the backup; these never fall
+  bool deleted = false;      // only among the changes since a cut
 };
 
 // Gives the root or the page of a collection the id that it has after this
@@ -40,6 +41,14 @@ struct SourceSurvey {
   bool extended = false;  // there is a collection or a long key
 };
 
+// What one step of a standby writes.
+struct StandbyStep {
+  FileName point;
+  Chain chain;               // up to the point
+  std::optional<Cut> since;  // only the changes after it; none: all keys
+  Catalog catalog;           // only for all keys
+};
+
 class RestoreSource {
  public:
   // Chooses the point, which is that of an unfinished restore if `options` fit.
@@ -49,6 +58,11 @@ class RestoreSource {
                                             const RestoreOptions& options,
                                             const kv::ClusterFacts& target);
 
+  RestoreSource(Environment* environment, Repository* repository,
+                Storage* scratch, const RestoreOptions* options,
+                kv::SlotFunction function, StandbyStep step);
+
+  bool only_changes() const { return since_.has_value(); }
   const PointInfo& point() const { return point_; }
   const Chain& chain() const { return chain_; }
   const Catalog& catalog() const { return catalog_; }  // as of Open()
@@ -61,7 +75,7 @@ class RestoreSource {
   // against its disks.
   absl::StatusOr<SourceSurvey> Survey(const kv::ClusterFacts& target,
                                       bool checks_room);
-  // Leaves out keys whose date has passed.
+  // Leaves out keys whose date has passed, or deletes them if only_changes().
   absl::Status ForEach(
       uint32_t first_slot,
       absl::FunctionRef<absl::Status(const RestoredKey&)> visit);
@@ -77,6 +91,7 @@ class RestoreSource {
         options_(options) {}
 
   absl::StatusOr<FileName> Choose(const kv::ClusterFacts& target) const;
+  void SetPoint(const FileName& name, Chain chain);
   absl::Status MapPrefix();
   void Announce() const;
   uint64_t HashArguments(const FileName& manifest) const;
@@ -98,6 +113,7 @@ class RestoreSource {
   const RestoreOptions* options_;
   Catalog catalog_;
   Chain chain_;
+  std::optional<Cut> since_;
   PointInfo point_;
   kv::SlotFunction function_ = kv::SlotFunction::kHash;  // of the target
   kv::Restore description_;
@@ -105,7 +121,7 @@ class RestoreSource {
   std::vector<kv::Millis> clocks_;  // of the backup's slots, at the cut
   uint64_t now_unix_ms_ = 0;
   uint64_t generation_ = 0;  // of the target
-  uint64_t restore_ = 0;     // the id that it has or will get
+  uint64_t restore_ = 0;     // its id; 0: collections keep theirs
   std::string key_;          // of the last RestoredKey
   std::string root_;         // its value, if that was renumbered
 };

@@ -8,6 +8,7 @@
 #include "client/backup/cut_maker.h"
 #include "client/backup/restore_writer.h"
 #include "kv/request/key_walk.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -77,34 +78,53 @@ absl::StatusOr<std::optional<std::string>> RestoreTarget::FindKey() {
   return key;
 }
 
-absl::Status RestoreTarget::Change(RestoreStep step) {
+absl::Status ChangeMap(Cluster* cluster, const kv::BackupRequest& change,
+                       kv::ClusterFacts* facts) {
   absl::StatusOr<kv::BackupAnswer> answer =
-      cluster_.Ask(kMetadataGroup, kv::ChangeRestore{step, restore_});
+      cluster->Ask(kMetadataGroup, change);
   if (!answer.ok()) return answer.status();
   if (!answer->rejection.empty() || !answer->facts) {
     return absl::FailedPreconditionError(answer->rejection);
   }
-  facts_ = *std::move(answer->facts);
+  *facts = *std::move(answer->facts);
   return absl::OkStatus();
+}
+
+absl::Status RestoreTarget::Change(RestoreStep step) {
+  if (!step_) {
+    return ChangeMap(&cluster_, kv::ChangeRestore{step, restore_}, &facts_);
+  }
+  using Step = kv::ChangeStandby::Step;
+  step_->step = step == RestoreStep::kBegin ? Step::kBegin : Step::kProgress;
+  step_->restore = restore_;
+  return ChangeMap(&cluster_, *step_, &facts_);
 }
 
 absl::StatusOr<kv::Version> RestoreTarget::Close() {
   if (restore_.id == 0) {
     restore_.id = facts_.restore.begun + 1;
+    if (KV739_PLANTED(B8_steps_share_an_id) && facts_.restore.running &&
+        facts_.restore.running->arguments == restore_.arguments) {
+      --restore_.id;
+    }
     const absl::Status status = Change(RestoreStep::kBegin);
     // Otherwise it may have begun.
     if (absl::IsFailedPrecondition(status)) restore_.id = 0;
     if (!status.ok()) return status;
   }
-  const auto closing = [this](raft::GroupId) {
-    return kv::RaiseFloor{0, facts_.map_epoch};
+  return PutBarrier(&cluster_, facts_.map_epoch);
+}
+
+absl::StatusOr<kv::Version> PutBarrier(Cluster* cluster, uint64_t map_epoch) {
+  const auto closing = [map_epoch](raft::GroupId) {
+    return kv::RaiseFloor{0, map_epoch};
   };
-  absl::Status status = cluster_.AskAll(closing).status();
+  absl::Status status = cluster->AskAll(closing).status();
   // Writes that were proposed until then may have higher versions. A cut waits
   // for those across groups, and a second entry follows the others.
-  if (status.ok()) status = CutMaker(&cluster_).Make(std::nullopt).status();
+  if (status.ok()) status = CutMaker(cluster).Make(std::nullopt).status();
   if (!status.ok()) return status;
-  return cluster_.AskAll(closing);
+  return cluster->AskAll(closing);
 }
 
 absl::Status RestoreTarget::Note(kv::Version floor, uint32_t next_slot) {
@@ -173,12 +193,14 @@ absl::StatusOr<kv::KeySum> RestoreTarget::Count() {
 
 absl::Status RestoreTarget::Open(RestoreStep step) {
   absl::Status status = Change(step);
-  if (!status.ok()) return status;
-  // The leaders then serve the keys, and reject late writes of the restore.
-  cluster_.TellAll(facts_.groups, [this](raft::GroupId) {
-    return kv::RaiseFloor{0, facts_.map_epoch};
+  if (status.ok()) AnnounceMap(&cluster_, facts_);
+  return status;
+}
+
+void AnnounceMap(Cluster* cluster, const kv::ClusterFacts& facts) {
+  cluster->TellAll(facts.groups, [&facts](raft::GroupId) {
+    return kv::RaiseFloor{0, facts.map_epoch};
   });
-  return absl::OkStatus();
 }
 
 }  // namespace kv739::backup

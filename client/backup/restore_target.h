@@ -13,14 +13,27 @@
 
 namespace kv739::backup {
 
+// On return no replica takes writes that were accepted under a cluster map
+// before this epoch. Returns the highest version that any group has given.
+absl::StatusOr<kv::Version> PutBarrier(Cluster* cluster, uint64_t map_epoch);
+// Leaders then serve open keys, and reject late writes of a restore.
+void AnnounceMap(Cluster* cluster, const kv::ClusterFacts& facts);
+// Sends a change of the restore state, and updates `facts`. A rejection is
+// FAILED_PRECONDITION.
+absl::Status ChangeMap(Cluster* cluster, const kv::BackupRequest& change,
+                       kv::ClusterFacts* facts);
+
 class RestoreTarget {
  public:
-  // `restore` has no id unless it has begun.
-  RestoreTarget(Cluster* cluster, kv::ClusterFacts facts, kv::Restore restore)
+  // `restore` has no id unless it has begun. With `step`, it is a standby's.
+  RestoreTarget(Cluster* cluster, kv::ClusterFacts facts, kv::Restore restore,
+                std::optional<kv::ChangeStandby> step = std::nullopt)
       : cluster_(*cluster),
         facts_(std::move(facts)),
-        restore_(std::move(restore)) {}
+        restore_(std::move(restore)),
+        step_(std::move(step)) {}
 
+  bool is_standby() const { return step_.has_value(); }
   const kv::ClusterFacts& facts() const { return facts_; }
   const kv::Restore& restore() const { return restore_; }
 
@@ -55,6 +68,7 @@ class RestoreTarget {
   Cluster& cluster_;
   kv::ClusterFacts facts_;
   kv::Restore restore_;
+  std::optional<kv::ChangeStandby> step_;
   uint64_t deleted_keys_ = 0;
 };
 

@@ -45,6 +45,11 @@ class Storage {
       const std::string& /*folder*/) {
     return List();
   }
+  // At least the files whose names sort after this one.
+  virtual absl::StatusOr<std::vector<StoredFile>> ListAfter(
+      const std::string& /*name*/) {
+    return List();
+  }
   // OK if there is no such file.
   virtual absl::Status Delete(const std::string& name) = 0;
   // A storage with slow requests overlaps those of these two. GetMany() may

@@ -135,7 +135,7 @@ void AddAllVerbs(Command* app, bool in_shell) {
                          AddRebalance, AddRecover});
   section("Security", {AddCert, AddToken, AddEncryption});
   section("Namespaces", {AddNamespace});
-  section("Backups", {AddBackup, AddRestore});
+  section("Backups", {AddBackup, AddRestore, AddStandby});
   section("Tools", {AddExport, AddImport, AddCompact, AddBench});
   if (!in_shell) section("Tools", {AddShell, AddDemo});
   AddVersion(app);

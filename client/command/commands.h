@@ -11,6 +11,7 @@
 namespace kv739::command {
 
 void AddBackup(Command* app);
+void AddStandby(Command* app);
 void AddBench(Command* app);
 void AddCert(Command* app);
 void AddCheck(Command* app);

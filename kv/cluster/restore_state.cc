@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -40,11 +42,105 @@ void FinishRestore(RestoreState* state) {
   state->running.reset();
 }
 
+absl::Status Overtaken() {
+  return absl::FailedPreconditionError(
+      "another command has changed the standby meanwhile; see `kv739 status`");
+}
+
+absl::Status BeginStep(const ChangeStandby& change, RestoreState* state) {
+  Standby& standby = state->standby;
+  const bool repeats = state->begun == change.restore.id;
+  if (standby.demoted) standby = {.term = standby.term};
+  if ((standby.promoted && !(change.promotes && standby.follows())) ||
+      (!change.all && standby.reached.empty())) {
+    return Overtaken();
+  }
+  if (standby.follows() && !repeats) state->running.reset();
+  if (!repeats || KV739_PLANTED(B8_steps_share_an_id)) {
+    standby.target = change.target;
+    if (change.all) standby.ClearReached();
+  }
+  state->awaited = false;
+  return ApplyRestoreChange({ChangeRestore::Step::kBegin, change.restore},
+                            state);
+}
+
+// Namespaces outside the backup's prefix stay.
+absl::Status ReplaceNamespaces(const ChangeStandby& change, Namespaces* all) {
+  const Namespaces before = *all;
+  std::erase_if(*all, [&change](const Namespace& one) {
+    return one.prefix.starts_with(change.restore.prefix);
+  });
+  for (const NamespaceSettings& settings : change.namespaces) {
+    const Namespace* const old = FindByPrefix(before, settings.prefix);
+    const bool same = old != nullptr && settings.operator==(*old);
+    all->push_back(same ? *old : Namespace{settings});
+  }
+  std::ranges::sort(*all, {}, &Namespace::prefix);
+  return CheckNamespaces(*all);
+}
+
 }  // namespace
+
+absl::Status ApplyStandbyChange(const ChangeStandby& change,
+                                RestoreState* state, Namespaces* namespaces) {
+  using Step = ChangeStandby::Step;
+  Standby& standby = state->standby;
+  if (change.step >= Step::kDemote) {
+    if (state->running || state->awaited) {
+      return absl::FailedPreconditionError(
+          "the cluster is a standby or is being restored; use the primary");
+    }
+    const bool demotes = change.step == Step::kDemote;
+    if (std::exchange(standby.demoted, demotes) == demotes) return {};
+    return change.term == standby.term++ ? absl::OkStatus() : Overtaken();
+  }
+  if (change.term != standby.term) return Overtaken();
+  if (change.step == Step::kBegin) return BeginStep(change, state);
+  if (!standby.follows())
+    return change.step == Step::kOpen ? absl::OkStatus() : Overtaken();
+  if (change.step == Step::kPromote) {
+    standby.promoted = true;
+    return absl::OkStatus();
+  }
+  if (change.restore.id != state->begun) return Overtaken();
+  switch (change.step) {
+    case Step::kProgress:
+      return ApplyRestoreChange(
+          {ChangeRestore::Step::kProgress, change.restore}, state);
+    case Step::kReach:
+      if (state->running->next_slot != kSlotCount) return Overtaken();
+      standby.reached = standby.target;
+      standby.number = state->running->point;
+      standby.unix_ms = change.unix_ms;
+      if (change.all) standby.verified_unix_ms = change.unix_ms;
+      standby.delay = change.delay;
+      return ReplaceNamespaces(change, namespaces);
+    case Step::kReport:
+      if (change.unix_ms != 0) standby.verified_unix_ms = change.unix_ms;
+      if (standby.delay == kKeysMismatch) return absl::OkStatus();
+      standby.delay = change.delay;
+      if (change.delay != kKeysMismatch) return absl::OkStatus();
+      standby.ClearReached();
+      state->running->next_slot = 0;
+      return absl::OkStatus();
+    default:
+      if (change.step != Step::kOpen || !standby.promoted) return Overtaken();
+      if (!standby.complete() && !change.all &&
+          !KV739_PLANTED(B9_unfinished_step_is_opened)) {
+        return absl::FailedPreconditionError(
+            "the standby is between two restore points; repeat this command "
+            "when the backup can be read, or pass --incomplete");
+      }
+      standby.target.clear();
+      FinishRestore(state);
+      return absl::OkStatus();
+  }
+}
 
 absl::Status CheckRestoreState(const RestoreState& state) {
   const std::optional<Restore>& running = state.running;
-  if (IsSlotList(state.lost_slots) &&
+  if (IsSlotList(state.lost_slots) && (running || !state.standby.follows()) &&
       (!running || (running->id != 0 && running->id == state.begun &&
                     IsValidRestore(*running)))) {
     return absl::OkStatus();

@@ -11,10 +11,14 @@
 
 #include "absl/status/status.h"
 #include "kv/base/types.h"
+#include "kv/cluster/namespaces.h"
 
 namespace kv739::kv {
 
 inline constexpr size_t kMaxRestoreSourceBytes = 1024;
+inline constexpr uint32_t kStandbyLevel = 14;
+// The Standby::delay that makes the next step write all keys.
+inline constexpr char kKeysMismatch[] = "checksum mismatch";
 
 // A restore that has begun. Only requests that name its id reach its keys.
 struct Restore {
@@ -37,6 +41,30 @@ struct Restore {
   }
 };
 
+// A cluster that follows a backup, or has changed its role.
+struct Standby {
+  uint64_t term = 0;   // rises when changes in flight must no longer apply
+  std::string target;  // the manifest of the last step, until the cluster opens
+  // The last point that was written completely; empty and 0: none.
+  std::string reached;
+  uint64_t number = 0;
+  uint64_t unix_ms = 0;
+  uint64_t verified_unix_ms = 0;  // the date of the last point that matched
+  std::string delay;              // why it is late (kv/request/backup_status.h)
+  bool promoted = false;  // set when a promotion begins, and kept afterwards
+  bool demoted = false;   // all keys are closed, but complete
+
+  bool follows() const { return !target.empty(); }
+  bool complete() const { return follows() && target == reached; }
+  void ClearReached() { reached = "", number = unix_ms = 0; }
+  bool operator==(const Standby&) const = default;
+  static auto Fields(auto& self) {
+    return std::tie(self.term, self.target, self.reached, self.number,
+                    self.unix_ms, self.verified_unix_ms, self.delay,
+                    self.promoted, self.demoted);
+  }
+};
+
 struct RestoreState {
   uint64_t begun = 0;  // the id of the newest restore
   std::optional<Restore> running;
@@ -45,8 +73,10 @@ struct RestoreState {
   // Their data was lost with a group. Closed until they are restored or opened;
   // sorted.
   std::vector<Slot> lost_slots;
+  Standby standby = {};  // encoded apart, because Fields() is released
 
   bool ClosesKeys() const { return running || awaited || !lost_slots.empty(); }
+  bool RejectsClients() const { return ClosesKeys() || standby.demoted; }
   bool operator==(const RestoreState&) const = default;
   static auto Fields(auto& self) {
     return std::tie(self.begun, self.running, self.awaited, self.lost_slots);
@@ -70,6 +100,39 @@ struct ChangeRestore {
   static auto Fields(auto& self) { return std::tie(self.step, self.restore); }
 };
 
+// Also a change of the cluster metadata that may be repeated.
+struct ChangeStandby {
+  enum class Step : uint8_t {
+    kDescribe,  // changes nothing
+    kBegin,  // `restore` replaces the last one; with `all`, it writes all keys
+    kProgress,
+    kReach,    // the target is written, and has `unix_ms` and `namespaces`
+    kReport,   // `delay`; the keys matched at `unix_ms`, unless that is 0
+    kPromote,  // from now on, only a change with `promotes` begins a step
+    kOpen,     // with `all`, even if the last step is unfinished
+    kDemote,
+    kUndoDemotion,
+    kLast = kUndoDemotion,
+  };
+  Step step = Step::kDescribe;
+  uint64_t term = 0;  // as the program has seen it
+  Restore restore = {};
+  std::string target = {};
+  bool all = false;
+  bool promotes = false;
+  uint64_t unix_ms = 0;
+  std::vector<NamespaceSettings> namespaces = {};
+  std::string delay = {};
+
+  static auto Fields(auto& self) {
+    return std::tie(self.step, self.term, self.restore, self.target, self.all,
+                    self.promotes, self.unix_ms, self.namespaces, self.delay);
+  }
+};
+
+// After an error, both outputs must be discarded.
+absl::Status ApplyStandbyChange(const ChangeStandby& change,
+                                RestoreState* state, Namespaces* namespaces);
 absl::Status CheckRestoreState(const RestoreState& state);
 // FAILED_PRECONDITION if another restore runs, or this one no longer does.
 absl::Status ApplyRestoreChange(const ChangeRestore& change,

@@ -76,6 +76,7 @@ constexpr auto kChange = [](auto& change) {
       return Seq(NodeList(c.leaving), NodeList(c.staying), Targets(c.targets),
                  GroupIds(c.drained), GroupIds(c.kept), c.overlap); }),
     Case<ChangeRestore>(22, kOneField),
+    Case<ChangeStandby>(35, kOneField),
     Case<RaiseLevel>(23, [](auto& c) {
       return Seq(kRaise(c), [&c](auto io) { return io.Set(c.await_restore, true); }); },
                      [](auto& c) { return c.generation != 0; }),

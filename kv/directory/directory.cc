@@ -49,6 +49,7 @@ bool WaitsForRecovery(const DirectoryChange& change) {
          std::holds_alternative<AddSiblings>(change) ||
          std::holds_alternative<ExchangeNodes>(change) ||
          std::holds_alternative<CloseGroup>(change) ||
+         std::holds_alternative<ChangeStandby>(change) ||
          std::holds_alternative<ChangeRestore>(change);
 }
 
@@ -79,7 +80,17 @@ class Applier {
       return absl::FailedPreconditionError(
           absl::StrCat("a restore needs feature level ", kBackupLevel));
     }
+    if (map_.restore.standby.follows() || map_.restore.standby.demoted) {
+      return absl::FailedPreconditionError(
+          "the cluster is a standby or demoted; see `kv739 standby --help`");
+    }
     return ApplyRestoreChange(change, &map_.restore);
+  }
+  absl::Status operator()(const ChangeStandby& change) {
+    if (map_.feature_level < kStandbyLevel) {
+      return absl::FailedPreconditionError("the feature level is too low");
+    }
+    return ApplyStandbyChange(change, &map_.restore, &map_.namespaces);
   }
   absl::Status operator()(const ChangeRecovery& change) {
     return ApplyRecoveryChange(change, &map_);

@@ -291,10 +291,10 @@ using DirectoryChange =
     std::variant<Bootstrap, AddNode, RemoveNode, SetTarget, GroupSettled,
                  RaiseLevel, StartMove, CancelMove, MoveEnded, FormGroup,
                  DrainGroup, CloseGroup, SetBalancing, SetToken, RemoveToken,
-                 AddSiblings, RemoveNodes, ChangeRestore, ChangeRecovery,
-                 SetZone, SetLeaderZone, ExchangeNodes, SetAddress,
-                 AddNamespace, ChangeNamespace, RemoveNamespace, MarkNamespace,
-                 SpreadOverHosts>;
+                 AddSiblings, RemoveNodes, ChangeRestore, ChangeStandby,
+                 ChangeRecovery, SetZone, SetLeaderZone, ExchangeNodes,
+                 SetAddress, AddNamespace, ChangeNamespace, RemoveNamespace,
+                 MarkNamespace, SpreadOverHosts>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

@@ -36,6 +36,7 @@ constexpr uint8_t kZoneMapFormat = 8;
 constexpr uint8_t kNamespaceMapFormat = 9;
 constexpr uint8_t kUnusedMapFormat = 10;
 constexpr uint8_t kHostMapFormat = 11;
+constexpr uint8_t kStandbyMapFormat = 13;  // the standby, before the tokens
 constexpr size_t kChecksumBytes = 8;
 
 // As runs of slots with one owner.
@@ -129,6 +130,7 @@ auto MapBody(uint8_t format, auto& map) {
              If(format >= kZoneMapFormat, std::move(zones), map.leader_zone),
              If(format >= kNamespaceMapFormat, map.namespaces),
              If(format >= kHostMapFormat, map.spread_over_hosts),
+             If(format >= kStandbyMapFormat, map.restore.standby),
              If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
@@ -149,6 +151,7 @@ bool AnyPlanned(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.restore.standby != Standby()) return kStandbyMapFormat;
   if (map.spread_over_hosts) return kHostMapFormat;
   if (std::ranges::any_of(map.groups, &GroupInfo::unused))
     return kUnusedMapFormat;
@@ -293,7 +296,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kHostMapFormat) {
+  if (*format > kStandbyMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!Read(&in, MapIdentity(*format, *map))) return Malformed("map");
@@ -355,6 +358,9 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   }
   if (map.feature_level < kBackupLevel && map.restore != RestoreState()) {
     return Malformed("map: a restore without its feature level");
+  }
+  if (map.feature_level < kStandbyLevel && map.restore.standby != Standby()) {
+    return Malformed("map: a standby without its feature level");
   }
   if (map.feature_level < kZoneLevel && AnyZone(map)) {
     return Malformed("map: zones without their feature level");

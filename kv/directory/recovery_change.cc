@@ -95,6 +95,10 @@ class RecoveryStart {
     map_.moves.clear();
     // What it had written may be lost.
     if (map_.restore.running) map_.restore.running->next_slot = 0;
+    if (Standby& standby = map_.restore.standby; standby.follows()) {
+      standby.ClearReached();
+      ++standby.term;
+    }
   }
 
   void RemoveGroups() {

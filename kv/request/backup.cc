@@ -39,6 +39,9 @@ struct BackupRequestCheck {
   bool operator()(const RestoredFrom& from) const {
     return !from.backups.empty() && (from.add || !from.replaces_all_keys);
   }
+  bool operator()(const ChangeStandby& change) const {
+    return change.target.size() + change.delay.size() <= kMaxKeyBytes;
+  }
   bool operator()(const auto& /*other*/) const { return true; }
 };
 
@@ -65,6 +68,13 @@ struct BackupAuditText {
     return absl::StrCat(kVerbs[static_cast<size_t>(change.step)],
                         " the restore of \"", change.restore.prefix, "\" from ",
                         change.restore.source);
+  }
+  std::string operator()(const ChangeStandby& change) const {
+    constexpr std::array kVerbs = {
+        "",       "rebuild the standby", "", "", "", "", "promote",
+        "demote", "undo the demotion"};
+    if (change.step == ChangeStandby::Step::kBegin && !change.all) return "";
+    return kVerbs[static_cast<size_t>(change.step)];
   }
   std::string operator()(const RestoreToken& /*token*/) const {
     return "restore a token";
@@ -131,6 +141,9 @@ std::string DescribeForAudit(const BackupRequest& request) {
 std::string EncodeBackupAnswer(const BackupAnswer& answer) {
   std::string bytes = EncodeFields(answer);
   if (!answer.namespaces.empty()) AppendFields(answer.namespaces, &bytes);
+  if (answer.facts && answer.facts->restore.standby != Standby()) {
+    AppendFields(answer.facts->restore.standby, &bytes);
+  }
   return bytes;
 }
 
@@ -138,6 +151,10 @@ std::optional<BackupAnswer> DecodeBackupAnswer(absl::string_view bytes) {
   Reader in(bytes);
   BackupAnswer answer;
   if (!ReadFields(&in, &answer)) return std::nullopt;
+  if (!in.done() && answer.facts &&
+      (!ReadFields(&in, &answer.facts->restore.standby) || !in.done())) {
+    return std::nullopt;
+  }
   if (!in.done() && (!ReadFields(&in, &answer.namespaces) ||
                      answer.namespaces.empty() || !in.done())) {
     return std::nullopt;

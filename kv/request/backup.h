@@ -144,11 +144,12 @@ struct RestoredFrom {
   }
 };
 
-// ChangeRestore is for group 0 too, and answers with ClusterFacts.
+// ChangeRestore is for group 0 too, and answers with ClusterFacts. So does
+// ChangeStandby, whose answers alone have RestoreState::standby at their end.
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
-                 RestoredFrom>;
+                 RestoredFrom, ChangeStandby>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <tuple>
 
+#include "absl/strings/escaping.h"
 #include "kv/request/named_subscription.h"
 
 namespace kv739::kv {
@@ -14,6 +15,23 @@ namespace kv739::kv {
 // Begins the holder of a name whose program does not save this cluster.
 inline constexpr char kBackupRefuses[] =
     "refuses this cluster, since its backup is of another one: ";
+
+// Why a backup or a standby is late. Metrics have these as labels.
+inline constexpr char kDelayOfPauses[] = "pause budget exhausted";
+inline constexpr char kDelayOfGroups[] = "group unavailable or slow";
+inline constexpr char kDelayOfStorage[] = "storage failure";
+inline constexpr char kDelayOfChanges[] = "too many changes";
+inline constexpr char kDelayOfCopy[] = "copying all keys";
+inline constexpr char kDelayOfBackup[] = "no new restore point";
+
+// A backup's holder ends with this and the reason, which any release can store.
+inline constexpr char kBackupDelayed[] = "; delayed: ";
+inline std::string DelayOf(const BackupInfo& backup) {
+  const size_t at = backup.holder.rfind(kBackupDelayed);
+  if (at == std::string::npos) return "";
+  return absl::CHexEscape(
+      backup.holder.substr(at + sizeof(kBackupDelayed) - 1));
+}
 
 // For two records of one name. The newest restore point counts, and its chain
 // is lost if any group has lost events since then.

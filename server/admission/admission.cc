@@ -56,7 +56,7 @@ Rejection ClosedKeysRule(const Admission& admission, Operation& operation) {
   const kv::ClusterMap& map = admission.map;
   operation.map_epoch = map.epoch;
   const bool will_wait = WillAwaitRestore(map, admission.options.await_restore);
-  if (!will_wait && !map.restore.ClosesKeys() && operation.restore == 0)
+  if (!will_wait && !map.restore.RejectsClients() && operation.restore == 0)
       [[likely]] {
     return std::nullopt;
   }

@@ -89,6 +89,15 @@ std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
       kv::Label::Of(*operation).IsInternal()) {
     return "";
   }
+  if (state.standby.follows()) {
+    return "the cluster is a standby, and serves no keys; use the primary";
+  }
+  // A backup may still copy the keys of a demoted cluster.
+  if (state.standby.demoted &&
+      !(operation->IsScan() &&
+        operation->key_kinds() == kv::KeyKinds::kPages)) {
+    return "the cluster is demoted, and serves no keys; use the new primary";
+  }
   if (state.awaited) return state.running ? kBeingRestored : kAwaitsRestore;
   if (operation->IsScan()) return WhyScanIsClosed(state, operation->scan.get());
   if (operation->IsRange())

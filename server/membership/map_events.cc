@@ -55,6 +55,15 @@ void AddRestoreEvents(const kv::RestoreState& before,
   const auto add = [events](uint64_t id, const char* what) {
     events->push_back({EventType::kBackup, absl::StrCat("restore ", id, what)});
   };
+  const auto role = [](const kv::Standby& standby) -> std::string {
+    if (!standby.follows()) return standby.demoted ? "demoted" : "a primary";
+    return standby.reached.empty() ? "being rebuilt as a standby" : "a standby";
+  };
+  if (role(before.standby) != role(now.standby)) {
+    events->push_back(
+        {EventType::kBackup, "the cluster is " + role(now.standby)});
+  }
+  if (before.standby.follows() || now.standby.follows()) return;
   const bool is_new = now.begun > before.begun;
   if (before.running && (is_new || !now.running)) add(before.begun, " ended");
   if (is_new) add(now.begun, " started");

@@ -585,6 +585,12 @@ void Builder::Backups(const std::vector<ReplicaStats>& replicas,
            "1 if a group on this server has deleted events that the backup had "
            "not saved.",
            [](const B& b) { return b.chain_lost ? 1 : 0; });
+  for (Family delayed(&out_, MetricType::Gauge, "kv739_backup_delayed",
+                      "1 while the backup's program reports why it is late.");
+       const auto& [name, backup] : backups) {
+    const std::string reason = kv::DelayOf(backup);
+    if (!reason.empty()) delayed.Add({{"name", name}, {"reason", reason}}, 1);
+  }
   PerGroup(replicas, kCounter, "kv739_backup_pauses_total",
            "Times that this replica, as leader, paused writes for a cut.",
            [](const R& r) { return r.backup.pauses; });
@@ -637,9 +643,22 @@ void Builder::Namespaces(const std::vector<ReplicaStats>& replicas,
 }
 
 void Builder::Restore(const kv::RestoreState& state) {
+  const kv::Standby& standby = state.standby;
+  if (standby.follows()) {
+    Gauge("kv739_standby_point_timestamp_seconds",
+          "Date of the standby's restore point; 0 while it is rebuilt.",
+          static_cast<double>(standby.unix_ms) / 1000);
+    Gauge("kv739_standby_verified_timestamp_seconds",
+          "Date of the last point at which its keys matched the backup's.",
+          static_cast<double>(standby.verified_unix_ms) / 1000);
+    Family delayed(&out_, MetricType::Gauge, "kv739_standby_delayed",
+                   "1 while the standby's program reports why it is late.");
+    const std::string reason = absl::CHexEscape(standby.delay);
+    if (!reason.empty()) delayed.Add({{"reason", reason}}, 1);
+  }
   Gauge("kv739_restore_in_progress",
         "1 while an unfinished restore keeps keys closed.",
-        state.running ? 1 : 0);
+        state.running && !standby.follows() ? 1 : 0);
   Gauge("kv739_restore_written_slots",
         "Slots of the backup, out of 4096, that the unfinished restore has "
         "written.",

@@ -74,15 +74,26 @@ void EncodeBackup(const kv::BackupInfo& backup, bool names_keys,
   out->set_age_seconds(
       kv::BackupAgeSeconds(backup, Clock::Real()->WallMillis()));
   out->set_chain_lost(backup.chain_lost);
+  out->set_delay(kv::DelayOf(backup));
   out->set_redacted(!names_keys);
   if (!names_keys) return;
   out->set_prefix(backup.prefix);
-  out->set_holder(backup.holder);
+  out->set_holder(
+      backup.holder.substr(0, backup.holder.rfind(kv::kBackupDelayed)));
 }
 
 void EncodeClosedKeys(const kv::RestoreState& state, bool names_keys,
                       v1::ClosedKeys* out) {
   out->set_awaits_restore(state.awaited);
+  out->set_demoted(state.standby.demoted);
+  if (state.standby.follows()) {
+    v1::StandbyStatus* const standby = out->mutable_standby();
+    standby->set_point(state.standby.number);
+    standby->set_age_seconds(kv::BackupAgeSeconds(
+        {.point_unix_ms = state.standby.unix_ms}, Clock::Real()->WallMillis()));
+    standby->set_promoting(state.standby.promoted);
+    standby->set_delay(absl::CHexEscape(state.standby.delay));
+  }
   out->mutable_lost_slots()->Add(state.lost_slots.begin(),
                                  state.lost_slots.end());
   if (!state.running) return;
@@ -341,7 +352,7 @@ void ClusterService::GetMap(MapPool::Call* call) {
   const std::shared_ptr<const kv::ClusterMap> map = loop_->handler()->map();
   EncodeMap(*map, &call->response(), *caller);
   const kv::RestoreState restore = RestoreStateOf(*map, node_.await_restore);
-  if (restore.ClosesKeys()) {
+  if (restore.RejectsClients()) {
     const absl::Status may =
         loop_->callers()->Check(call->context(), CallerMust::kRead);
     EncodeClosedKeys(restore, may.ok(), call->response().mutable_closed());

@@ -44,6 +44,10 @@ std::map<uint64_t, const v1::ReplicaStatus*> NewestReplicas(
   return newest;
 }
 
+std::string WhyLate(const std::string& delay) {
+  return delay.empty() ? "" : absl::StrCat(" (", delay, ")");
+}
+
 BackupProblem ProblemOfBackup(const BackupView& backup) {
   const kv::BackupInfo& info = backup.info;
   if (absl::StartsWith(info.holder, kv::kBackupRefuses)) {
@@ -64,7 +68,8 @@ BackupProblem ProblemOfBackup(const BackupView& backup) {
                        info.chain_lost ? " has lost its chain"
                        : info.point_unix_ms == 0
                            ? " has no restore point after " + age
-                           : " is " + age + " behind"),
+                           : " is " + age + " behind",
+                       WhyLate(backup.delay)),
           absl::StrCat(info.chain_lost || info.point_unix_ms == 0
                            ? "`kv739 backup follow` must write a new base: "
                              "check that it runs and "
@@ -86,6 +91,7 @@ BackupView DecodeBackup(const v1::BackupStatus& status) {
   backup.info.chain_lost = status.chain_lost();
   backup.redacted = status.redacted();
   backup.age_seconds = status.age_seconds();
+  backup.delay = status.delay();
   backup.problem = ProblemOfBackup(backup);
   return backup;
 }
@@ -96,6 +102,14 @@ Json JsonOrNull(bool known, Json value) {
 
 Json SlotsJson(const google::protobuf::RepeatedField<uint32_t>& slots) {
   return std::vector<uint32_t>(slots.begin(), slots.end());
+}
+
+Json StandbyJson(const v1::StandbyStatus& standby) {
+  const bool has_point = standby.point() != 0;
+  return {{"point", JsonOrNull(has_point, standby.point())},
+          {"age_seconds", JsonOrNull(has_point, standby.age_seconds())},
+          {"promoting", standby.promoting()},
+          {"delay", JsonOrNull(!standby.delay().empty(), standby.delay())}};
 }
 
 Json RestoreJson(const v1::RunningRestore& restore, bool with_keys) {
@@ -141,7 +155,24 @@ std::vector<BackupView> BuildBackups(const ClusterAnswers& answers) {
 
 std::vector<BackupProblem> ClosedKeyProblems(const v1::ClosedKeys& closed) {
   std::vector<BackupProblem> problems;
-  if (closed.has_restore()) {
+  const v1::StandbyStatus& standby = closed.standby();
+  if (closed.demoted()) {
+    problems.push_back(
+        {"the cluster is demoted, and all keys are closed",
+         "make it a standby, or run `kv739 standby demote --undo`"});
+  } else if (standby.promoting()) {
+    problems.push_back(
+        {"the promotion of the standby is unfinished",
+         "if `kv739 standby promote` has stopped, run it again"});
+  } else if (closed.has_standby()) {
+    if (standby.age_seconds() * 1000 < kv::kBackupBehindMs) return problems;
+    const std::string age = AgeText(standby.age_seconds()) + " behind";
+    problems.push_back(
+        {absl::StrCat("the standby is ",
+                      standby.point() == 0 ? "being rebuilt" : age,
+                      WhyLate(standby.delay())),
+         "check `kv739 standby follow`, and the primary's backup"});
+  } else if (closed.has_restore()) {
     problems.push_back(
         {absl::StrCat(closed.awaits_restore() ? "all keys" : "keys",
                       " are closed for a restore (",
@@ -192,6 +223,18 @@ std::string UtcText(uint64_t unix_ms) {
                           absl::UTCTimeZone());
 }
 
+std::string StandbyText(const v1::ClosedKeys& closed) {
+  const v1::StandbyStatus& standby = closed.standby();
+  const v1::RunningRestore& step = closed.restore();
+  return absl::StrCat(
+      "standby", step.redacted() ? "" : " of " + Escape(step.source()), ": ",
+      standby.point() == 0
+          ? absl::StrCat("being rebuilt, at slot ", step.next_slot())
+          : absl::StrCat("point ", standby.point(), ", ",
+                         AgeText(standby.age_seconds()), " old"),
+      WhyLate(standby.delay()));
+}
+
 std::string RestoreText(const v1::RunningRestore& restore) {
   std::string text = "restoring ";
   if (restore.redacted()) {
@@ -228,6 +271,7 @@ Json BackupsJson(const std::vector<BackupView>& backups, bool with_keys) {
          {"newest_point", JsonOrNull(has_point, UtcText(info.point_unix_ms))},
          {"age_seconds", JsonOrNull(has_point, backup.age_seconds)},
          {"chain_lost", info.chain_lost},
+         {"delay", JsonOrNull(!backup.delay.empty(), backup.delay)},
          {"problem", JsonOrNull(has_problem, backup.problem.summary)},
          {"advice", JsonOrNull(has_problem, backup.problem.advice)}});
   }
@@ -244,6 +288,9 @@ Json ClosedKeysJson(const v1::ClosedKeys& closed, bool with_keys) {
                                  RestoreJson(closed.restore(), with_keys))},
           {"awaits_restore", closed.awaits_restore()},
           {"lost_slots", SlotsJson(closed.lost_slots())},
+          {"standby",
+           JsonOrNull(closed.has_standby(), StandbyJson(closed.standby()))},
+          {"demoted", closed.demoted()},
           {"reasons", std::move(reasons)}};
 }
 

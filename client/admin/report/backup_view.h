@@ -23,6 +23,7 @@ struct BackupView {
   kv::BackupInfo info;
   bool redacted = false;   // the caller may not see its prefix and holder
   double age_seconds = 0;  // see kv::BackupAgeSeconds()
+  std::string delay;       // why it is late
   BackupProblem problem;
 };
 
@@ -37,6 +38,8 @@ std::string ModeName(kv::BackupInfo::Mode mode);
 std::string AgeText(double seconds);
 // "2027-12-21T08:30:00Z".
 std::string UtcText(uint64_t unix_ms);
+// Such as "standby of URL: point 812, 7 s old".
+std::string StandbyText(const v1::ClosedKeys& closed);
 // What the restore writes, and from which backup.
 std::string RestoreText(const v1::RunningRestore& restore);
 

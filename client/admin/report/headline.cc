@@ -18,7 +18,7 @@ std::string HeadlineOfKeys(const ClusterView& view) {
   const uint32_t unserved = view.UnservedSlots();
   if (unserved >= kv::kSlotCount) return "no keys are served";
   if (unserved > 0) return UnservedText(unserved);
-  if (view.closed) {
+  if (view.closed && !view.closed->has_standby() && !view.closed->demoted()) {
     return view.closed->lost_slots().empty()
                ? "keys are closed for a restore"
                : "the keys of some slots are lost";

@@ -277,7 +277,9 @@ absl::Status Repository::WalkBack(
   return stored.status();
 }
 
-absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
+absl::StatusOr<Chain> Repository::LoadChain(const FileName& last,
+                                            const Chain& known) {
+  Chain chain;
   std::vector<StoredManifest> newest_first;
   bool has_point = false;
   bool has_counted = false;
@@ -289,6 +291,10 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
     seen = seen || field.has_value();
   };
   absl::Status status = WalkBack(last, [&](StoredManifest stored) {
+    if (stored.file == known.last) {
+      chain = known;
+      return false;
+    }
     keep_only_newest(stored.manifest.point, has_point);
     keep_only_newest(stored.manifest.counted, has_counted);
     keep_only_newest(stored.manifest.tokens, has_tokens);
@@ -297,9 +303,8 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last) {
     newest_first.push_back(std::move(stored));
     return true;
   });
-  if (!status.ok()) return status;
-  Chain chain;
-  chain.mismatch = has_counted && !newest_first.front().verified_unix_ms;
+  if (!status.ok() && chain.manifests.empty()) return status;
+  if (has_counted) chain.mismatch = !newest_first.front().verified_unix_ms;
   for (; !newest_first.empty(); newest_first.pop_back()) {
     chain.Add(newest_first.back().manifest, newest_first.back().file);
   }

@@ -135,8 +135,10 @@ class Repository {
   // Visits `last` and the manifests before it. CANCELLED if `visit` is false.
   absl::Status WalkBack(const FileName& last,
                         const std::function<bool(StoredManifest)>& visit);
-  // Follows `previous` back to the head. It reads no base and no events.
-  absl::StatusOr<Chain> LoadChain(const FileName& last);
+  // Follows `previous` back to the head. It reads no base and no events,
+  // and no manifests before the last one of `known`.
+  absl::StatusOr<Chain> LoadChain(const FileName& last,
+                                  const Chain& known = {});
   // Finds missing and truncated files by one listing.
   absl::Status CheckPresent(const Chain& chain);
 

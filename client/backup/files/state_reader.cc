@@ -13,7 +13,8 @@ class MergingStateReader final : public StateReader {
  public:
   MergingStateReader(Repository* repository, Storage* scratch, MergeInput input,
                      std::vector<kv::Millis> clocks)
-      : merge_(repository, scratch, std::move(input)),
+      : only_changes_(input.cuts.size() > 1),
+        merge_(repository, scratch, std::move(input)),
         clocks_(std::move(clocks)) {}
 
   absl::StatusOr<bool> Prepare() override { return merge_.Prepare(); }
@@ -24,11 +25,17 @@ class MergingStateReader final : public StateReader {
       if (!next.ok()) return next.status();
       if (*next == nullptr) return static_cast<const Record*>(nullptr);
       const Record& record = (*next)->record;
+      if (only_changes_ && (*next)->first_cut == 0) continue;
       if (IsAlive(record, clocks_[record.slot])) return &record;
+      if (!only_changes_) continue;
+      deletion_ = {{}, Record::Kind::kDelete, record.slot, record.key};
+      return &deletion_;
     }
   }
 
  private:
+  const bool only_changes_;
+  Record deletion_;
   Merge merge_;
   const std::vector<kv::Millis> clocks_;
 };
@@ -42,7 +49,11 @@ std::unique_ptr<StateReader> StateReader::Create(Repository* repository,
                                                  const StateOptions& options) {
   MergeInput input;
   input.function = chain.head.function;
-  input.base = chain.base;
+  if (options.since) {
+    input.cuts.push_back(options.since->SlotSerials());
+  } else {
+    input.base = chain.base;
+  }
   for (const FileRef& file : chain.events) input.events.push_back({file, 0});
   if (options.loose) {
     input.cuts.emplace_back(kv::kSlotCount,

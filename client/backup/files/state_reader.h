@@ -24,6 +24,9 @@ struct StateOptions {
   bool loose = false;
   uint32_t first_slot = 0;  // skip the earlier ones
   MergeLimits limits;
+  // An earlier cut. Next() then returns only the keys that have changed since,
+  // and those that no longer exist as deletions.
+  std::optional<Cut> since = {};
 };
 
 class StateReader {

@@ -206,7 +206,8 @@ absl::StatusOr<std::string> ReadRegularFile(int file, const std::string& path) {
 
 class DirectoryLister {
  public:
-  explicit DirectoryLister(std::string root) : root_(std::move(root)) {}
+  DirectoryLister(std::string root, std::string after)
+      : root_(std::move(root)), after_(std::move(after)) {}
 
   absl::StatusOr<std::vector<StoredFile>> List() && {
     const absl::Status status =
@@ -251,6 +252,7 @@ class DirectoryLister {
       return absl::OkStatus();
     }
     const std::string name = prefix + PrintableText(entry);
+    if (name < after_ && !after_.starts_with(name)) return absl::OkStatus();
     struct stat info {};
     if (::fstatat(directory, entry.c_str(), &info, AT_SYMLINK_NOFOLLOW) < 0) {
       return Failure(name, errno);
@@ -271,6 +273,7 @@ class DirectoryLister {
   }
 
   const std::string root_;
+  const std::string after_;  // earlier names are left out
   std::vector<StoredFile> files_;
 };
 
@@ -327,7 +330,12 @@ absl::StatusOr<std::string> DirectoryStorage::Get(const std::string& name) {
 }
 
 absl::StatusOr<std::vector<StoredFile>> DirectoryStorage::List() {
-  return DirectoryLister(root_).List();
+  return ListAfter("");
+}
+
+absl::StatusOr<std::vector<StoredFile>> DirectoryStorage::ListAfter(
+    const std::string& name) {
+  return DirectoryLister(root_, name).List();
 }
 
 absl::Status DirectoryStorage::Delete(const std::string& name) {

@@ -87,10 +87,21 @@ class S3Storage : public Storage {
 
   absl::StatusOr<std::vector<StoredFile>> ListFolder(
       const std::string& folder) override {
+    return ListPages(folder, "");
+  }
+
+  absl::StatusOr<std::vector<StoredFile>> ListAfter(
+      const std::string& name) override {
+    return ListPages("", address_.prefix + name);
+  }
+
+  absl::StatusOr<std::vector<StoredFile>> ListPages(const std::string& folder,
+                                                    const std::string& after) {
     Listing listing;
     std::string token;
     for (size_t pages = 0; pages < kMaxS3Pages; ++pages) {
-      absl::StatusOr<S3Page> page = ReadPage(address_.prefix + folder, token);
+      absl::StatusOr<S3Page> page =
+          ReadPage(address_.prefix + folder, after, token);
       if (!page.ok()) return page.status();
       if (absl::Status bad = AddPage(*page, &listing); !bad.ok()) return bad;
       if (page->next_token.empty()) {
@@ -156,9 +167,11 @@ class S3Storage : public Storage {
   }
 
   absl::StatusOr<S3Page> ReadPage(const std::string& prefix,
+                                  const std::string& after,
                                   const std::string& token) {
     std::map<std::string, std::string> query = {{"list-type", "2"}};
     if (!prefix.empty()) query["prefix"] = prefix;
+    if (!after.empty()) query["start-after"] = after;
     if (!token.empty()) query["continuation-token"] = token;
     const absl::StatusOr<std::string> body =
         Call("list", "",

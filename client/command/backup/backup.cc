@@ -1,4 +1,5 @@
-// The command lines of `kv739 backup`, `restore` and `export --from`.
+// The command lines of `kv739 backup`, `restore`, `standby` and `export
+// --from`.
 #include "client/command/backup/backup.h"
 
 #include <string>
@@ -314,6 +315,44 @@ void AddRestoreOptions(CLI::App* verb, BackupArguments* a) {
   verb->footer(kRestoreHelp);
 }
 
+void AddStandbyFollowOptions(CLI::App* verb, BackupArguments* a) {
+  AddBackupUrl(verb, a)->required();
+  verb->add_flag("--replace", a->replace,
+                 "Replace the keys of a cluster that awaits no restore");
+  AddTempDir(verb, a);
+  AddStorageOptions(verb, a);
+  verb->footer(
+      "Runs until SIGTERM or until the cluster is promoted, and then exits "
+      "with status 0. It retries while the cluster or the storage is "
+      "unavailable. The standby serves no keys.");
+}
+
+void AddPromoteOptions(CLI::App* verb, BackupArguments* a) {
+  AddBackupUrl(verb, a)->required();
+  AddNumberOption(verb, "--at-least", &a->at_least,
+                  "Require the restore point that `demote` has printed");
+  verb->add_flag("--force", a->force,
+                 "Even if the primary seems to run, or URL cannot be read");
+  verb->add_flag("--incomplete", a->incomplete,
+                 "Even if the standby is between two restore points");
+  verb->add_flag("--with-tokens", a->with_tokens, "Also copy access tokens");
+  AddTempDir(verb, a);
+  AddStorageOptions(verb, a);
+  verb->footer(
+      "This command cannot stop the old primary: demote or stop it first. "
+      "After an interruption, run the same command again.");
+}
+
+void AddDemoteOptions(CLI::App* verb, BackupArguments* a) {
+  CLI::Option* url = AddBackupUrl(verb, a);
+  verb->add_flag("--undo", a->undo, "Serve keys again")->excludes(url);
+  AddStorageOptions(verb, a);
+  verb->footer(
+      "With URL, it waits for a restore point that has every acknowledged "
+      "write, and prints its number. --timeout limits that wait (default: 60 "
+      "s).");
+}
+
 void CheckRestoreArguments(const CLI::App& verb, const BackupArguments& a) {
   if (a.url.empty()) throw CLI::RequiredError("URL");
   // An unset variable of a script must not make it delete all other keys.
@@ -402,6 +441,21 @@ void AddBackup(Command* app) {
   AddBackupVerb(backup, "forget", BackupVerb::kForget, AddForgetOptions,
                 "Remove a backup's name from the cluster",
                 {"kv739 backup forget main"});
+}
+
+void AddStandby(Command* app) {
+  Command* standby = app->AddParent(
+      "standby", "Keep a second cluster ready, and switch to it");
+  AddBackupVerb(standby, "follow", BackupVerb::kStandbyFollow,
+                AddStandbyFollowOptions,
+                "Keep this cluster at a backup's newest restore point",
+                {"kv739 standby follow backups/main"});
+  AddBackupVerb(standby, "promote", BackupVerb::kPromote, AddPromoteOptions,
+                "Make this standby serve clients",
+                {"kv739 standby promote backups/main --at-least 812"});
+  AddBackupVerb(standby, "demote", BackupVerb::kDemote, AddDemoteOptions,
+                "Stop serving clients, for a planned switch",
+                {"kv739 standby demote backups/main"});
 }
 
 void AddRestore(Command* app) {

@@ -30,6 +30,9 @@ struct BackupArguments {
     kRestore,
     kAbandon,
     kExport,
+    kStandbyFollow,
+    kPromote,
+    kDemote,
   };
   Verb verb = Verb::kCreate;
 
@@ -70,6 +73,12 @@ struct BackupArguments {
   bool open = false;
   std::optional<uint64_t> version_floor;
   ExportArguments output;
+
+  // standby
+  std::optional<uint64_t> at_least;
+  bool force = false;
+  bool incomplete = false;
+  bool undo = false;
 };
 
 // Adds --from and its options to `export`. After parsing, the result gives the

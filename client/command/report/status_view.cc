@@ -200,6 +200,7 @@ std::string MembersText(const ClusterView& view, bool use_color) {
 
 std::string NoteOf(const admin::BackupView& backup) {
   if (backup.info.chain_lost) return "chain lost: needs a new base";
+  if (!backup.delay.empty()) return "delayed: " + backup.delay;
   if (backup.info.point_unix_ms == 0) {
     return "began " + admin::AgeText(backup.age_seconds) + " ago";
   }
@@ -246,7 +247,7 @@ std::vector<std::string> BackupAdviceLines(const ClusterView& view) {
     lines.push_back(absl::StrCat(problem.summary, ": ", problem.advice));
   };
   if (view.closed) {
-    if (view.closed->has_restore()) {
+    if (view.closed->has_restore() && !view.closed->has_standby()) {
       lines.push_back(admin::RestoreText(view.closed->restore()));
     }
     for (const auto& problem : admin::ClosedKeyProblems(*view.closed)) {
@@ -290,6 +291,9 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   for (const admin::StuckTransaction& one : view.stuck_transactions)
     waiting.push_back(StuckText(one));
   add_some(waiting, kShownProblems, "more stuck transaction", Color::kRed);
+  if (view.closed && view.closed->has_standby()) {
+    add(admin::StandbyText(*view.closed), Color::kNone);
+  }
   add_some(BackupAdviceLines(view), kShownProblems, "more failing backup",
            Color::kRed);
   if (!view.zones.names.empty()) {

@@ -179,12 +179,25 @@ class BackupTask final : public ReplicaTask {
     if (!HasDirectory(request)) return;
     context_.ConfirmLeadership(Continue(
         std::move(request), [this](Operation& asked, const kv::Result& /*ok*/) {
-          ReplyToBackup(context_, asked, {.facts = Facts()});
+          ReplyToBackup(context_, asked, {.facts = Facts(asked)});
         }));
   }
 
   void Serve(Operation request, const kv::ChangeRestore& change) {
     if (HasDirectory(request)) Change(std::move(request), change);
+  }
+
+  void Serve(Operation request, const kv::ChangeStandby& change) {
+    if (!HasDirectory(request)) return;
+    if (context_.machine().directory()->feature_level < kv::kStandbyLevel) {
+      return context_.Answer(request,
+                             kv::Failure(kv::Code::kInvalidArgument,
+                                         "the feature level is too low"));
+    }
+    if (change.step == kv::ChangeStandby::Step::kDescribe) {
+      return Serve(std::move(request), kv::DescribeCluster());
+    }
+    Change(std::move(request), change);
   }
 
   void Serve(Operation request, const kv::RestoreToken& restored) {
@@ -284,9 +297,9 @@ class BackupTask final : public ReplicaTask {
     const absl::StatusOr<kv::ClusterMap> after =
         kv::ApplyDirectoryChange(before.get(), change);
     if (after.ok() && after->epoch != before->epoch) return false;
-    ReplyToBackup(
-        context_, request,
-        {.rejection = std::string(after.status().message()), .facts = Facts()});
+    ReplyToBackup(context_, request,
+                  {.rejection = std::string(after.status().message()),
+                   .facts = Facts(request)});
     return true;
   }
 
@@ -308,7 +321,7 @@ class BackupTask final : public ReplicaTask {
                      Continue(std::move(request), std::move(then)));
   }
 
-  kv::ClusterFacts Facts() const {
+  kv::ClusterFacts Facts(const Operation& request) const {
     const auto map = context_.machine().directory();
     const HostOptions& options = context_.options();
     kv::ClusterFacts facts{
@@ -322,6 +335,9 @@ class BackupTask final : public ReplicaTask {
         .max_value_bytes = options.max_value_bytes,
         .portable_keys = options.portable_keys,
         .servers = DescribeDisks(*map, context_.directory().rooms())};
+    if (!std::get_if<kv::ChangeStandby>(request.As<kv::BackupRequest>())) {
+      facts.restore.standby = {};  // older programs could not read it
+    }
     for (const kv::GroupInfo& group : map->groups) {
       if (group.MayHaveHadSlots()) {
         facts.groups.push_back(group.id);

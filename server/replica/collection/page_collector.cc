@@ -30,6 +30,8 @@ bool PageCollector::MayCollect() const {
   return leads_ && context_.ready() && machine.slots() != nullptr &&
          map->feature_level >= kv::kCollectionLevel &&
          (!map->restore.running ||
+          (KV739_PLANTED(B8_pages_collected_between_steps) &&
+           map->restore.standby.complete()) ||
           KV739_PLANTED(Y4_collection_during_a_restore)) &&
          map->epoch >= machine.map_floor();
 }

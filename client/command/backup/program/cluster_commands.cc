@@ -1,4 +1,4 @@
-// backup create, follow and forget, and restore.
+// backup create, follow and forget; restore; and standby.
 #include <unistd.h>
 
 #include <array>
@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"
 #include "client/backup/restore.h"
+#include "client/backup/standby.h"
 #include "client/command/backup/program/cluster_environment.h"
 #include "client/command/backup/program/commands.h"
 
@@ -79,8 +80,10 @@ backup::RestoreOptions RestoreOptionsOf(const BackupJob& job) {
 // news: the first, the verified ones, and the first after a gap.
 class PointLog {
  public:
-  PointLog(Reporter* reporter, const backup::BackupOptions& options)
+  PointLog(Reporter* reporter, const backup::BackupOptions& options,
+           const char* verb = "saved ")
       : reporter_(*reporter),
+        verb_(verb),
         name_(options.name),
         gap_ms_(options.point_every_ms + 20'000) {}
 
@@ -89,7 +92,7 @@ class PointLog {
         !last_ || point.verified || point.unix_ms > last_->unix_ms + gap_ms_;
     last_ = point;
     const std::string line =
-        absl::StrCat("saved ", PointText(point.number, point.unix_ms),
+        absl::StrCat(verb_, PointText(point.number, point.unix_ms),
                      point.verified ? ", verified" : "");
     if (!is_news && !reporter_.context().options.json) {
       return reporter_.ShowState(line);
@@ -102,6 +105,7 @@ class PointLog {
 
  private:
   Reporter& reporter_;
+  const char* const verb_;
   const std::string name_;
   const uint64_t gap_ms_;
   std::optional<backup::PointInfo> last_;
@@ -212,6 +216,50 @@ absl::Status RunRestore(const BackupJob& job) {
        {"tokens", done->tokens},
        {"namespaces", done->namespaces},
        {"version_floor", absl::StrCat(done->version_floor)}});
+  return absl::OkStatus();
+}
+
+absl::Status RunStandby(const BackupJob& job) {
+  const BackupArguments& given = job.arguments;
+  PointLog log(&job.reporter, BackupOptionsOf(job), "the standby has ");
+  const auto cluster = OpenCluster(&job.reporter, [&](const auto& point) {
+    if (given.verb == BackupArguments::Verb::kStandbyFollow) log.Add(point);
+  });
+  if (!cluster.ok()) return cluster.status();
+  const backup::StandbyJob standby{
+      cluster->get(),
+      given.url.empty() ? nullptr : &job.repository,
+      &job.scratch,
+      RestoreOptionsOf(job),
+      given.at_least.value_or(0),
+      given.force,
+      given.incomplete,
+      given.undo};
+  if (given.verb == BackupArguments::Verb::kStandbyFollow) {
+    const absl::Status status = backup::FollowAsStandby(standby);
+    if (status.ok()) job.reporter.Note("the cluster was promoted");
+    return absl::IsCancelled(status) ? absl::OkStatus() : status;
+  }
+  if (given.verb == BackupArguments::Verb::kPromote) {
+    const absl::StatusOr<kv::Standby> at = backup::Promote(standby);
+    if (!at.ok()) return at.status();
+    job.reporter.Confirm(
+        at->number == 0
+            ? "promoted without a restore point"
+            : absl::StrCat("promoted at restore point ", at->number,
+                           "; any writes after ",
+                           backup::FormatDate(at->unix_ms), " are lost"),
+        {{"point",
+          at->number == 0 ? Json() : PointJson(at->number, at->unix_ms)}});
+  } else {
+    const absl::StatusOr<uint64_t> point = backup::Demote(standby);
+    if (!point.ok()) return point.status();
+    job.reporter.Note(given.undo ? "the keys are open" : "all keys are closed");
+    job.reporter.Show(*point == 0 ? "" : absl::StrCat(*point, "\n"),
+                      {{"demoted", !given.undo},
+                       {"cut", *point == 0 ? Json() : Json(*point)}});
+  }
+  job.reporter.context().changed = true;
   return absl::OkStatus();
 }
 

@@ -25,6 +25,7 @@ struct BackupJob {
 absl::Status RunCreate(const BackupJob& job);
 absl::Status RunFollow(const BackupJob& job);
 absl::Status RunRestore(const BackupJob& job);
+absl::Status RunStandby(const BackupJob& job);
 absl::Status RunForget(Reporter& reporter, const std::string& name);
 absl::Status RunAbandon(Reporter& reporter);
 

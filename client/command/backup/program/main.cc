@@ -18,7 +18,10 @@ absl::Status WithFiles(FileCommand command, const BackupArguments& arguments,
   backup::StorageOptions options = arguments.storage;
   options.timeout_ms = reporter.context().options.timeout_ms;
   options.stop_retrying = [] { return StopSignal() != 0; };
-  const auto storage = backup::OpenStorage(arguments.url, options);
+  // Only `standby demote` may lack a URL, and then uses no files.
+  const auto storage = arguments.url.empty()
+                           ? backup::NewScratchStorage("")
+                           : backup::OpenStorage(arguments.url, options);
   if (!storage.ok()) return storage.status();
   std::optional<backup::EncryptionKey> key;
   if (!arguments.key_file.empty()) {
@@ -53,6 +56,10 @@ absl::Status Dispatch(const BackupArguments& arguments, Reporter& reporter) {
       return WithFiles(RunRestore, arguments, reporter);
     case Verb::kExport:
       return WithFiles(RunExport, arguments, reporter);
+    case Verb::kStandbyFollow:
+    case Verb::kPromote:
+    case Verb::kDemote:
+      return WithFiles(RunStandby, arguments, reporter);
     case Verb::kForget:
       return RunForget(reporter, arguments.name);
     case Verb::kAbandon:

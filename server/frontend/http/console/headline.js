@@ -22,6 +22,8 @@ const ADVICE = [
 function outageText(cluster) {
   if (cluster.groups.length === 0) return 'The cluster cannot be reached';
   if (cluster.unserved_slots > 0) return `Outage: requests for the keys of ${count(cluster.unserved_slots, 'slot')} fail`;
+  if (cluster.closed?.standby) return null;
+  if (cluster.closed?.demoted) return 'The cluster is demoted, and serves no keys';
   if (cluster.closed?.restore) return 'Keys are closed while a restore is in progress';
   if (cluster.closed?.awaits_restore) return 'The cluster is waiting to be restored';
   if (cluster.closed) return `Outage: the keys of ${count(cluster.closed.lost_slots.length, 'slot')} were lost`;
@@ -72,7 +74,7 @@ function describeCluster(cluster) {
   return {
     tone: cluster.verdict === 'ok' ? 'good' : 'warn',
     title,
-    meaning: `All slots are served. ${marginText(cluster)}${backup}`,
+    meaning: `${cluster.closed ? 'This standby serves no keys' : 'All slots are served'}. ${marginText(cluster)}${backup}`,
     zones: cluster.zones,
     problems,
   };

@@ -71,7 +71,8 @@ function render() {
   const closed = from.data?.closed;
   closedCard.hidden = !closed;
   closedCard.classList.toggle('outdated', from.stale);
-  patch(closedBody, closed && [closed.restore && restoreProgress(closed.restore), problemList(closed.reasons)]);
+  const standby = closed?.standby?.point && h('p', {}, `This standby has restore point ${closed.standby.point}.`);
+  patch(closedBody, closed && [standby || closed.restore && restoreProgress(closed.restore), problemList(closed.reasons)]);
   if (from.data) renderList(from.data.backups ?? []);
 }
 
