@@ -10,8 +10,8 @@ if(system_VERSION_CODENAME STREQUAL bookworm)
 endif()
 install(FILES ${PROJECT_SOURCE_DIR}/config/kv739d.service DESTINATION ${units})
 install(FILES ${package}/kv739d.yaml DESTINATION /etc/kv739)
-install(FILES ${PROJECT_SOURCE_DIR}/config/kv739-backup@.service DESTINATION ${units}
-  COMPONENT kv739)
+install(FILES ${PROJECT_SOURCE_DIR}/config/kv739-backup@.service
+  ${PROJECT_SOURCE_DIR}/config/kv739-standby.service DESTINATION ${units} COMPONENT kv739)
 
 # Every build is newer than the one of an older commit.
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} log -1 --date=format:%Y%m%d%H%M%S

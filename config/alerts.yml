@@ -241,7 +241,9 @@ groups:
         expr: min by (job, name) (kv739_backup_age_seconds and kv739_backup_continuous == 1) >= 15 * 60
         labels: {severity: warning}
         annotations:
-          summary: "the continuous backup {{ $labels.name }} has had no restore point for {{ $value | humanizeDuration }}"
+          summary: >-
+            the continuous backup {{ $labels.name }} has had no restore point for {{ $value | humanizeDuration }}
+            {{- with printf "kv739_backup_delayed{job=%q, name=%q}" $labels.job $labels.name | query }}: {{ first . | label "reason" }}{{ end }}
           runbook: docs/operating/runbooks.md#kv739backupbehind
 
       # An incremental backup writes a new base at its next run, and needs nobody.
@@ -260,6 +262,24 @@ groups:
         annotations:
           summary: "the newest restore point of any backup is {{ $value | humanizeDuration }} old"
           runbook: docs/operating/runbooks.md#kv739backupold
+
+      # The date is 0 while the standby is rebuilt.
+      - alert: Kv739StandbyBehind
+        expr: time() - max by (job) (kv739_standby_point_timestamp_seconds) >= 15 * 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            the standby is being rebuilt, or is at least 15 minutes behind
+            {{- with printf "kv739_standby_delayed{job=%q}" $labels.job | query }}: {{ first . | label "reason" }}{{ end }}
+          runbook: docs/operating/runbooks.md#kv739standbybehind
+
+      - alert: Kv739StandbyMismatch
+        expr: max by (job) (max_over_time(kv739_standby_delayed{reason="checksum mismatch"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the standby's keys did not match the backup's checksum, so it copies all keys again"
+          runbook: docs/operating/runbooks.md#kv739standbymismatch
 
       - alert: Kv739RestoreStalled
         expr: >

@@ -296,7 +296,7 @@ class StandbyRun {
     absl::Status status = end.status();
     for (const uint64_t deadline = cluster_.Deadline(); status.ok();) {
       if (standby_.term != term)
-        return absl::AbortedError("the demotion was undone");
+        return absl::AbortedError("another command has taken over");
       if (!IsBehindInAnySlot(*planner_.chain().newest_point, *end)) {
         return planner_.newest().number;
       }

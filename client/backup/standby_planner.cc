@@ -94,10 +94,7 @@ absl::StatusOr<std::optional<FileName>> StandbyPlanner::FindLink(
     if (!cut.ok()) return cut.status();
     if (*cut == head->start) return point;
   }
-  if (KV739_PLANTED(B8_chain_entered_by_serials) &&
-      !IsBehindInAnySlot(CutOf(reached).value_or(head->start), head->start)) {
-    return reached;
-  }
+  if (KV739_PLANTED(B8_chain_entered_by_serials)) return reached;
   return std::nullopt;
 }
 

@@ -212,7 +212,7 @@ PROGRAM
 inside install_old
 if command -v systemd-analyze >/dev/null; then
   say "Check the units"
-  for unit in kv739d.service kv739-backup@.service; do
+  for unit in kv739d.service kv739-backup@.service kv739-standby.service; do
     sed "s|=/usr/bin/|=$tree/usr/bin/|" "$tree/lib/systemd/system/$unit" >"$scratch/$unit"
     run systemd-analyze verify --man=no "$scratch/$unit"
   done

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -92,8 +91,12 @@ absl::Status ApplyStandbyChange(const ChangeStandby& change,
           "the cluster is a standby or is being restored; use the primary");
     }
     const bool demotes = change.step == Step::kDemote;
-    if (std::exchange(standby.demoted, demotes) == demotes) return {};
-    return change.term == standby.term++ ? absl::OkStatus() : Overtaken();
+    if (change.term != standby.term) {
+      return standby.demoted == demotes ? absl::OkStatus() : Overtaken();
+    }
+    standby.demoted = demotes;
+    ++standby.term;
+    return absl::OkStatus();
   }
   if (change.term != standby.term) return Overtaken();
   if (change.step == Step::kBegin) return BeginStep(change, state);

@@ -56,7 +56,10 @@ struct Standby {
 
   bool follows() const { return !target.empty(); }
   bool complete() const { return follows() && target == reached; }
-  void ClearReached() { reached = "", number = unix_ms = 0; }
+  void ClearReached() {
+    reached.clear();
+    number = unix_ms = 0;
+  }
   bool operator==(const Standby&) const = default;
   static auto Fields(auto& self) {
     return std::tie(self.term, self.target, self.reached, self.number,

@@ -85,7 +85,9 @@ add_test(NAME recipes_check
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes_check.py --build ${PROJECT_BINARY_DIR})
 add_test(NAME backup_page_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/backup_page.py --build ${PROJECT_BINARY_DIR})
-set_tests_properties(recipes_test recipes_check backup_page_test PROPERTIES
+add_test(NAME standby_page_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/standby_page.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(recipes_test recipes_check backup_page_test standby_page_test PROPERTIES
   LABELS integration TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py --build ${PROJECT_BINARY_DIR})

@@ -84,6 +84,9 @@ class Chart(unittest.TestCase):
             "settings.tls.mode=false": "the chart sets",
             "restore.claim=,restore.args={--with-tokens}": "need a backup",
             "backup.args={}": "args",
+            "standby.url=s3://a/b": "--s3-endpoint",
+            "standby.url=s3://a/b,restore.claim=c": "remove the restore values",
+            "standby.secret=s": "need a backup",
             "replicas=null": "replicas",
             "storage.size=0Gi": "size",
             "settings.http.port=8443": "default ports",
@@ -155,6 +158,18 @@ class Chart(unittest.TestCase):
         self.assertIn("kind: Job", text)
         self.assertNotIn("helm.sh/hook", text)
         self.assertNotIn("kind: Job", self.output(helm("restore.claim=c", "--is-upgrade")))
+
+    def test_a_standby_awaits_its_keys_and_idles_after_its_promotion(self) -> None:
+        objects = self.render("standby.url=s3://a/b,standby.args={--s3-endpoint=http://s3}")
+        self.assertIn("--await-restore", str(objects["StatefulSet"]))
+        self.assertNotIn("PersistentVolumeClaim", objects)  # of a backup
+        (container,) = objects["Deployment"]["spec"]["template"]["spec"]["containers"]
+        *shell, script, name = container["command"]
+        for status, printed in ((0, "idle\n"), (1, "")):
+            mocks = f'kv739() {{ echo "$@"; return {status}; }}; sleep() {{ echo idle; }}; '
+            result = run(*shell, mocks + script, name, *container["args"])
+            self.assertEqual((result.returncode, result.stdout),
+                             (status, f"standby follow s3://a/b --s3-endpoint=http://s3\n{printed}"))
 
     def test_all_pods_have_the_chosen_user(self) -> None:
         for value, user in (("null", 10739), ("1000620000", 1000620000), ("auto", None)):

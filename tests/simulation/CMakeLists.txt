@@ -12,7 +12,8 @@ target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 
 # The whole server and client in one thread, from seeds: see world.h.
 set(backup_sources sim_backup_checks.cc sim_backup_storage.cc sim_hiding_view.cc sim_program.cc
-  world_backups.cc world_cuts.cc world_new_cluster.cc world_restores.cc)
+  world_backups.cc world_cuts.cc world_demotions.cc world_new_cluster.cc world_restores.cc
+  world_standby.cc)
 set(range_sources sim_index_checks.cc world_quota.cc world_ranges.cc world_session_reads.cc)
 set(workload_sources sim_buffered_store.cc sim_frames.cc sim_redis_keys.cc world_large_values.cc
   world_budgets.cc world_locks.cc world_range_deletes.cc world_redis.cc world_workload.cc

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/state_reader.h"
 #include "client/backup/files/verify.h"
+#include "tests/simulation/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/simulation/world_applications.h"
 
@@ -45,8 +46,37 @@ const Model& BackupChecks::model() const {
 
 void BackupChecks::ContinueFrom(const BackupChecks& lost) {
   points_.clear();
+  history_ = lost.history_;
+  all_points_ = lost.all_points_;
+  lost_keys_ = lost.AllKeys();
   for (const auto& [group, serial] : lost.trimmable_) {
     trimmable_[group] = std::max(trimmable_[group], serial);
+  }
+}
+
+std::set<std::string> BackupChecks::AllKeys() const {
+  std::set<std::string> keys = lost_keys_;
+  for (const auto& [key, history] : other_keys_) keys.insert(key);
+  for (std::string& key : model().Keys()) keys.insert(std::move(key));
+  return keys;
+}
+
+// Since the point, keys may only have expired, and pages have been collected.
+void BackupChecks::CheckHasAllWrites(uint64_t number) {
+  demotions_[history_.size()] = number;
+  for (const auto& [name, point] : points_) {
+    if (point.manifest.number != number) continue;
+    const std::optional<backup::Chain> chain = LoadWhole(point.manifest);
+    if (!chain) return;
+    const State now = ModelState(*chain, model().step());
+    State saved = ReadState(*chain).value_or(State());
+    std::erase_if(saved, [&now](const auto& one) {
+      return !now.contains(one.first) &&
+             (one.second.expiry != 0 || kv::IsPageKey(one.first));
+    });
+    if (saved == now) continue;
+    Fail(absl::StrCat("P48 point ", number,
+                      " lacks a write: ", FirstDifference(saved, now)));
   }
 }
 
@@ -110,6 +140,11 @@ void BackupChecks::OnFileChanged(const std::string& name,
                                  uint64_t kept_since_unix_ms) {
   const std::optional<backup::FileName> file = backup::FileName::Parse(name);
   const bool stored = files_.files.contains(name);
+  if (world_->profile().has(Fault::kStandby)) {
+    history_.push_back(
+        {name, stored ? std::optional(files_.files.at(name)) : std::nullopt,
+         SimClock(&world_->queue()).WallMillis()});
+  }
   if (stored && name == backup::PruneMarker(backup::FolderOf(name))) {
     for (const auto& [manifest, point] : std::map(points_)) {
       if (point.manifest.chain == backup::FolderOf(name))
@@ -245,6 +280,8 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
     if (value.expiry == 0) continue;
     point.keys[key].time_left = value.expiry - clocks[world_->SlotOf(key)];
   }
+  if (world_->profile().has(Fault::kStandby))
+    all_points_[manifest.ToString()] = point;
 }
 
 }  // namespace kv739::world

@@ -11,7 +11,9 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "client/backup/files/repository.h"
 #include "kv/state_machine.h"
@@ -45,6 +47,21 @@ class BackupChecks {
   // Those that the storage still has, by the names of their manifests.
   const std::map<std::string, CheckedPoint>& points() const { return points_; }
   uint64_t points_made() const { return points_made_; }
+
+  // For a standby: what has happened to the files, and what they held.
+  struct FileChange {
+    std::string name;
+    std::optional<std::string> bytes;  // none: deleted
+    uint64_t unix_ms = 0;
+  };
+  const std::vector<FileChange>& history() const { return history_; }
+  const std::map<std::string, CheckedPoint>& all_points() const {
+    return all_points_;
+  }
+  std::set<std::string> AllKeys() const;
+  // The length of the history at each demotion, and the point that it named.
+  const std::map<size_t, uint64_t>& demotions() const { return demotions_; }
+  void CheckHasAllWrites(uint64_t number);
 
   // The files were replaced with those of another history.
   void ContinueFrom(const BackupChecks& lost);
@@ -90,6 +107,10 @@ class BackupChecks {
   backup::Serials trimmable_;
   std::map<std::string, CheckedPoint> points_;
   uint64_t points_made_ = 0;
+  std::vector<FileChange> history_;
+  std::map<std::string, CheckedPoint> all_points_;  // pruned ones too
+  std::set<std::string> lost_keys_;                 // of another history
+  std::map<size_t, uint64_t> demotions_;
 };
 
 }  // namespace kv739::world

@@ -678,6 +678,8 @@ Result Simulate(const Options& options) {
   }
   if (result.failure.empty() && world.profile().has(Fault::kPutBack)) {
     PutCopiesBack(&world, options, &result);
+  } else {
+    FollowInNewCluster(&world, options, &result);
   }
   return result;
 }
@@ -686,7 +688,11 @@ void AddLaterWorld(const Result& later, absl::string_view what,
                    Result* result) {
   result->digest ^= later.digest;
   result->events += later.events;
-  result->program_crashes += later.program_crashes;
+  for (const auto count :
+       {&Result::program_crashes, &Result::steps, &Result::chains_entered,
+        &Result::rebuilds, &Result::mismatches, &Result::promotions}) {
+    result->*count += later.*count;
+  }
   if (later.failure.empty()) return;
   result->failure = absl::StrCat(later.failure, " (", what, ")");
   result->last = later.last;

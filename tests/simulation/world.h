@@ -102,6 +102,12 @@ struct Result {
   uint64_t abandoned = 0;
   uint64_t new_clusters = 0;
   uint64_t copies_put_back = 0;
+  uint64_t steps = 0;  // of standbys, that wrote only changes
+  uint64_t chains_entered = 0;
+  uint64_t rebuilds = 0;
+  uint64_t mismatches = 0;
+  uint64_t promotions = 0;
+  uint64_t demotions = 0;
   uint64_t program_crashes = 0;
   // Of ranges, namespaces and session reads.
   uint64_t tag_pages = 0;

@@ -69,7 +69,8 @@ void Backups::Fail(const std::string& what) { world_->checks().Fail(what); }
 void Backups::Start() {
   const Profile& p = world_->profile();
   if (world_->earlier() != nullptr) {
-    files_ = world_->earlier()->backups()->files();
+    // A promoted standby needs a new URL.
+    if (!p.is_standby) files_ = world_->earlier()->backups()->files();
   } else {
     WriteColdKey();
     if (p.has(Fault::kHiddenKeys)) HideKeys();
@@ -79,6 +80,8 @@ void Backups::Start() {
   if (p.has(Fault::kStorageFaults)) storage_.MakeFaults();
   cuts_.CheckFeeds();
   restores_.Start();
+  if (p.has(Fault::kDemotions))
+    demotions_.emplace(world_, &files_, random_.Next()).Start();
   RunLater();
 }
 
@@ -210,7 +213,8 @@ void Backups::OnEnded(const SimProgram::Ending& ending) {
 std::string Backups::Unfinished() {
   const auto map = world_->NewestMap();
   if (map != nullptr && map->feature_level < kv::kBackupLevel) return "";
-  if (restores_.busy()) return "a restore does not end";
+  if (restores_.busy()) return restores_.WhyBusy();
+  if (demotions_ && demotions_->busy()) return "a demotion is not undone";
   if (!points_before_end_) {
     points_before_end_ = checks_.points_made();
     restores_.CheckVersions();

@@ -14,6 +14,7 @@
 #include "tests/simulation/sim_backup_storage.h"
 #include "tests/simulation/sim_program.h"
 #include "tests/simulation/world_cuts.h"
+#include "tests/simulation/world_demotions.h"
 #include "tests/simulation/world_restores.h"
 #include "tests/support/sim_random.h"
 
@@ -37,6 +38,9 @@ class Backups {
   // The program crashes. Its next run finds the files of `lost`, at a later
   // date.
   void ContinueFrom(const Backups* lost, int64_t later_ms);
+  void OnClientWrite() {
+    if (demotions_) demotions_->OnClientWrite();
+  }
   // The clients end.
   void Stop() { stopping_ = true; }
   // When all else has ended. The first call asks for one more restore point.
@@ -68,6 +72,7 @@ class Backups {
   SimBackupStorage storage_;
   Cuts cuts_;
   Restores restores_;
+  std::optional<Demotions> demotions_;
 
   const Backups* lost_ = nullptr;  // until its files are taken over
   int64_t date_offset_ms_ = 0;

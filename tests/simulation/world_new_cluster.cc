@@ -15,12 +15,8 @@ bool HasOtherShape(const Profile& a, const Profile& b) {
   return groups(a) != groups(b) || a.hash_tags != b.hash_tags;
 }
 
-}  // namespace
-
-void RestoreIntoNewCluster(World* earlier, Options options, Result* result) {
-  if (earlier->backups()->checks().points().empty()) return;
+Options OfOtherShape(World* earlier, Options options) {
   options.earlier = earlier;
-  options.seconds = std::min(options.seconds, 20u);
   options.with.set(static_cast<size_t>(Fault::kBackups));
   sim::SimRandom random(~options.seed);
   Profile profile;
@@ -29,8 +25,28 @@ void RestoreIntoNewCluster(World* earlier, Options options, Result* result) {
     profile = DrawProfile(options);
   } while (!profile.has(Fault::kBackups) ||
            !HasOtherShape(profile, earlier->profile()));
+  return options;
+}
 
-  World world(options);
+}  // namespace
+
+void FollowInNewCluster(World* earlier, Options options, Result* result) {
+  if (!result->failure.empty() || !earlier->profile().has(Fault::kStandby) ||
+      earlier->backups()->checks().all_points().empty()) {
+    return;
+  }
+  options.is_standby = true;
+  options.seconds = 32;
+  ++options.seed;
+  World world(OfOtherShape(earlier, options));
+  world.journal().Note("standby cluster");
+  AddLaterWorld(world.Run(), "in the standby", result);
+}
+
+void RestoreIntoNewCluster(World* earlier, Options options, Result* result) {
+  if (earlier->backups()->checks().points().empty()) return;
+  options.seconds = std::min(options.seconds, 20u);
+  World world(OfOtherShape(earlier, options));
   world.journal().Note("new cluster");
   // The first client is a new process, and runs the restore.
   for (size_t n = 1;

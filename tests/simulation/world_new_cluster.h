@@ -10,6 +10,9 @@ namespace kv739::world {
 
 // Adds its outcome to `result`, which is that of `earlier`.
 void RestoreIntoNewCluster(World* earlier, Options options, Result* result);
+// The same with a standby (world_standby.h), if `earlier` has not failed and
+// has that kind.
+void FollowInNewCluster(World* earlier, Options options, Result* result);
 
 }  // namespace kv739::world
 

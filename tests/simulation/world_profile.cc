@@ -105,6 +105,8 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"slow-syncs", 12, 6'000},
     {"tight-disks", 20, 0},
     {"sick-server", 0, 0},  // in most worlds that would be calm
+    {"standby", 60, 0},
+    {"demotions", 60, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -122,10 +124,12 @@ constexpr uint64_t kBackupStream = 0xbac0;
 constexpr uint64_t kRangeStream = 0x4a29e5;
 constexpr uint64_t kHealthStream = 0x4ea174;
 constexpr uint64_t kSicknessStream = 0x51c4;
+constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
-    Fault::kWrongDates, Fault::kPutBack};
+    Fault::kWrongDates, Fault::kPutBack,       Fault::kStandby,
+    Fault::kDemotions};
 
 void Drop(std::initializer_list<Fault> faults, Profile* p) {
   for (Fault fault : faults) p->faults.reset(static_cast<size_t>(fault));
@@ -310,11 +314,23 @@ void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
     p->feed_keep_bytes = std::min(p->feed_keep_bytes, p->feed_backup_bytes);
     p->append_keys = 0;  // one of their events may be larger than that
   }
+  // These expect keys to be served, or the map to be theirs.
+  for (const Fault other : {Fault::kRestores, Fault::kPutBack,
+                            Fault::kHeavyWrites, Fault::kZones}) {
+    if (!p->has(other) || !p->has(Fault::kDemotions)) continue;
+    Drop({options.with[static_cast<size_t>(Fault::kDemotions)] &&
+                  other != Fault::kZones
+              ? other
+              : Fault::kDemotions},
+         p);
+  }
   if (options.earlier == nullptr) return;
+  Drop({Fault::kStandby, Fault::kDemotions}, p);
   // The restored keys are in no history, so only the applications run.
   p->workers = p->keys = p->append_keys = 0;
   p->clients = std::max(p->clients, 2);
-  p->await_restore = random->Chance(1, 2);
+  p->await_restore = random->Chance(1, 2) || options.is_standby;
+  p->is_standby = options.is_standby;
 }
 
 void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
@@ -461,18 +477,20 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
+  sim::SimRandom standby(sim::SimRandom(options.seed + kStandbyStream).Next());
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kSickServer) ? sickness
-        : i > static_cast<size_t>(Fault::kQueues)    ? health
-        : i > static_cast<size_t>(Fault::kRanges)    ? workloads
-        : i == static_cast<size_t>(Fault::kZones)    ? zones
-        : i == static_cast<size_t>(Fault::kRanges)   ? ranges
-        : i >= static_cast<size_t>(Fault::kBackups)  ? backups
-        : i >= kApplicationKinds                     ? applications
-        : i >= static_cast<size_t>(Fault::kGrowth)   ? growth
-        : i < kLateKinds                             ? random
-                                                     : late;
+        i >= static_cast<size_t>(Fault::kStandby)      ? standby
+        : i == static_cast<size_t>(Fault::kSickServer) ? sickness
+        : i > static_cast<size_t>(Fault::kQueues)      ? health
+        : i > static_cast<size_t>(Fault::kRanges)      ? workloads
+        : i == static_cast<size_t>(Fault::kZones)      ? zones
+        : i == static_cast<size_t>(Fault::kRanges)     ? ranges
+        : i >= static_cast<size_t>(Fault::kBackups)    ? backups
+        : i >= kApplicationKinds                       ? applications
+        : i >= static_cast<size_t>(Fault::kGrowth)     ? growth
+        : i < kLateKinds                               ? random
+                                                       : late;
     const bool drawn = source.Below(10'000) < kKinds[i].percent * share;
     p.faults[i] = (drawn && !calm && !options.without[i]) || options.with[i];
     p.every_ms[i] =

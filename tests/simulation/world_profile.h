@@ -117,6 +117,9 @@ enum class Fault : uint8_t {
   kSlowSyncs,
   kTightDisks,  // see world_tight_disks.h
   kSickServer,  // see world_sickness.h
+  // more for the backups
+  kStandby,    // see world_standby.h
+  kDemotions,  // see world_demotions.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -183,6 +186,7 @@ struct Profile {
   uint64_t feed_memory_bytes = 8 << 20;
   uint64_t feed_backup_bytes = uint64_t{8} << 30;
   bool await_restore = false;
+  bool is_standby = false;
   uint32_t index_step_keys = 0;  // 0: the default
   uint64_t max_uncommitted_bytes = raft::Options().max_uncommitted_bytes;
 
@@ -203,6 +207,7 @@ struct Options {
   std::bitset<kFaults> without;  // kinds that are left out
   int clients = 0;               // at most; 0: as drawn
   World* earlier = nullptr;      // see world_new_cluster.h
+  bool is_standby = false;       // of `earlier`
   bool encrypt = false;
 };
 

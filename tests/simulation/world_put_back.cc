@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/simulation/world_backups.h"
+#include "tests/simulation/world_new_cluster.h"
 
 namespace kv739::world {
 
@@ -25,6 +26,7 @@ void PutCopiesBack(World* lost, const Options& options, Result* result) {
   });
   AddLaterWorld(later, "after older copies were put back", result);
   ++result->copies_put_back;
+  FollowInNewCluster(&world, options, result);
 }
 
 }  // namespace kv739::world

@@ -68,6 +68,14 @@ Model& Restores::model() const { return world_->applications()->model(); }
 
 void Restores::Start() {
   const Profile& p = world_->profile();
+  if (p.is_standby) {
+    standby_ = std::make_unique<Standby>(
+        world_, random_.Next(),
+        [this](kv::Request request, uint64_t timeout, SimProgram::Done done) {
+          Send(std::move(request), timeout, std::move(done));
+        });
+    return standby_->Start();
+  }
   if (world_->earlier() != nullptr) {
     PlanInheritance();
   } else if (p.has(Fault::kRestores)) {
@@ -226,7 +234,7 @@ void Restores::Send(kv::Request request, uint64_t timeout,
   if (request.restore != 0) {
     RenumberCollections(request.restore);
     model().AddPagesOf(request);
-    CheckTimesToLive(*request.As<kv::Transaction>());
+    if (!standby_) CheckTimesToLive(*request.As<kv::Transaction>());
   }
   const Model::CallPointer call = model().Begin(request);
   client.Execute(
@@ -277,7 +285,9 @@ void Restores::CheckTimesToLive(const kv::Transaction& transaction) {
 }
 
 void Restores::OnExecute(const kv::Request& request) {
+  if (standby_) return standby_->OnExecute(request);
   if (request.restore == 0) {
+    backups_.OnClientWrite();
     if (closed() &&
         Touches(request.IsTransaction() ? *request.As<kv::Transaction>()
                                         : AsTransaction(request),
@@ -297,6 +307,7 @@ void Restores::OnExecute(const kv::Request& request) {
 
 bool Restores::Hides(const kv::Transaction& reads, uint64_t step,
                      bool stale) const {
+  if (standby_) return standby_->Hides(step, stale);
   // A replica that lags may be at any earlier step once the keys are open.
   return absl::c_any_of(closures_, [&](const Closure& closure) {
     return closure.from <= step && step < closure.until &&
@@ -314,9 +325,12 @@ void Restores::OnCommitted(const LogFollower& log, const kv::Command& command,
     }
     if (command.sessions_from != 0) random_sessions_.push_back(applied.session);
   }
-  if (command.op != kv::Op::kDirectory || !log.machine().directory()) return;
-  const kv::RestoreState before =
-      std::exchange(state_, log.machine().directory()->restore);
+  const auto map =
+      command.op == kv::Op::kDirectory ? log.machine().directory() : nullptr;
+  if (standby_)
+    return standby_->OnCommitted(command, map ? &map->restore : nullptr);
+  if (map == nullptr) return;
+  const kv::RestoreState before = std::exchange(state_, map->restore);
   if (!before.running || state_.running) return;
   OnOpened(*before.running, std::get<kv::ChangeRestore>(
                                 *kv::DecodeDirectoryChange(command.value))

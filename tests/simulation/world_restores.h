@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -19,6 +20,7 @@
 #include "tests/simulation/sim_backup_storage.h"
 #include "tests/simulation/sim_log_follower.h"
 #include "tests/simulation/sim_program.h"
+#include "tests/simulation/world_standby.h"
 
 namespace kv739::world {
 
@@ -30,7 +32,13 @@ class Restores {
 
   void Start();
   // A restore is in progress, or keys are closed.
-  bool busy() const { return job_.has_value() || state_.ClosesKeys(); }
+  bool busy() const {
+    return job_.has_value() || state_.ClosesKeys() ||
+           (standby_ && !standby_->finished());
+  }
+  std::string WhyBusy() const {
+    return standby_ ? standby_->Describe() : "a restore does not end";
+  }
   // Of a new cluster: it does not have the earlier one's keys yet.
   bool inheriting() const { return inheriting_; }
 
@@ -100,6 +108,7 @@ class Restores {
   backup::MemoryStorage files_;  // a copy, which no pruning touches
   SimProgram program_;
   SimBackupStorage storage_;
+  std::unique_ptr<Standby> standby_;  // instead of restores
   std::optional<Job> job_;
   bool inheriting_ = false;
   kv::RestoreState state_;  // as it is committed

@@ -426,6 +426,16 @@ TEST_F(BackupWorldTest, ANewClusterIsRestoredTheSameWayTwice) {
   EXPECT_EQ(result.digest, RunWith({Fault::kNewCluster}, 9).digest);
 }
 
+TEST_F(BackupWorldTest, AStandbyFollowsAndIsPromoted) {
+  Result result;
+  for (uint64_t seed = 1; result.chains_entered == 0; ++seed) {
+    ASSERT_LT(seed, 12u);
+    result = RunWith({Fault::kStandby, Fault::kDemotions}, seed);
+    EXPECT_EQ(result.promotions, 1u);
+    EXPECT_GT(result.demotions, 0u);
+  }
+}
+
 TEST_F(BackupWorldTest, OlderCopiesArePutBack) {
   EXPECT_EQ(RunWith({Fault::kPutBack}, 9).copies_put_back, 1u);
 }

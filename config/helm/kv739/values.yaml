@@ -90,6 +90,15 @@ restore:
   # Like backup.secret.
   secret: ""
 
+# With url, the release is a standby: it runs `kv739 standby follow`, and no backup of its own.
+# Remove these values after a promotion.
+standby:
+  # The primary's backup: s3://BUCKET/PATH
+  url: ""
+  # Like backup.args and backup.secret.
+  args: []
+  secret: ""
+
 # These need the Prometheus Operator.
 monitoring:
   serviceMonitor: false

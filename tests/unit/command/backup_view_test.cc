@@ -97,6 +97,36 @@ TEST_F(BackupViewTest, TheNewestPointOfAnyLeaderCounts) {
   EXPECT_THAT(View().problems, ElementsAre(HasSubstr("of another cluster")));
 }
 
+TEST_F(BackupViewTest, ALateBackupSaysWhy) {
+  Add(Replica(0, 0), "main", v1::BackupStatus::CONTINUOUS, 1200)
+      ->set_delay(kv::kDelayOfPauses);
+  EXPECT_THAT(
+      View().problems,
+      ElementsAre("backup main is 20 min behind (pause budget exhausted)"));
+}
+
+TEST_F(BackupViewTest, AStandbyIsHealthyUntilItIsFifteenMinutesBehind) {
+  v1::ClosedKeys* const closed = answers_.map->mutable_closed();
+  closed->mutable_restore()->set_source("s3://west/main");
+  v1::StandbyStatus* const standby = closed->mutable_standby();
+  standby->set_point(812);
+  standby->set_age_seconds(7);
+  EXPECT_EQ(View().verdict, admin::Verdict::kOk) << Text();
+  EXPECT_THAT(Text(),
+              HasSubstr("standby of s3://west/main: point 812, 7 s old\n"));
+  EXPECT_EQ(admin::StatusJson(View())["closed"]["standby"]["point"], 812);
+
+  standby->set_age_seconds(900);
+  standby->set_delay(kv::kDelayOfBackup);
+  EXPECT_THAT(
+      View().problems,
+      ElementsAre("the standby is 15 min behind (no new restore point)"));
+  standby->set_point(0);
+  EXPECT_THAT(View().problems, ElementsAre(HasSubstr("being rebuilt")));
+  standby->set_promoting(true);
+  EXPECT_THAT(View().problems, ElementsAre(HasSubstr("promotion")));
+}
+
 TEST_F(BackupViewTest, BackupsAreListedWithoutALeader) {
   Add(Replica(1, 0), "main", v1::BackupStatus::ONCE, 60);
   Replica(1, 0)->set_applied(1);

@@ -6,6 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
+#include "kv/cluster/cluster_file.h"
 #include "kv/directory/directory.h"
 #include "kv/feed/feed_table.h"
 #include "kv/slots/slots.h"
@@ -97,6 +98,101 @@ TEST(RestoreState, LateCopiesOfItsStepsDoNothing) {
   ASSERT_TRUE(ApplyRestoreChange({Phase::kFinish, first}, &state).ok());
   EXPECT_FALSE(ApplyRestoreChange({Phase::kBegin, first}, &state).ok());
   EXPECT_EQ(state, (RestoreState{.begun = 1, .lost_slots = {3}}));
+}
+
+class StandbyStateTest : public ::testing::Test {
+ protected:
+  using Step = ChangeStandby::Step;
+
+  StandbyStateTest()
+      : map_(InitialClusterMap(*ParseClusterFile("a:1\nb:1\nc:1\n", "test"))) {
+    map_.feature_level = kStandbyLevel;
+  }
+
+  // A change that is accepted can be repeated, and its map can be stored.
+  bool Apply(const DirectoryChange& change) {
+    const auto after = ApplyDirectoryChange(
+        &map_, *DecodeDirectoryChange(EncodeDirectoryChange(change)));
+    if (!after.ok()) return false;
+    map_ = *after;
+    EXPECT_TRUE(ApplyDirectoryChange(&map_, change).value() == map_);
+    EXPECT_TRUE(DecodeClusterMap(EncodeClusterMap(map_)).value() == map_);
+    return true;
+  }
+  ChangeStandby Of(Step step, uint64_t id, bool all = false) const {
+    return {step,
+            standby().term,
+            {.id = id,
+             .point = id,
+             .next_slot = step == Step::kProgress ? kSlotCount : 0},
+            absl::StrCat("point ", id),
+            all};
+  }
+  void Reach(uint64_t id, bool all = false) {
+    for (const Step step : {Step::kBegin, Step::kProgress, Step::kReach}) {
+      ASSERT_TRUE(Apply(Of(step, id, all)));
+    }
+  }
+  const Standby& standby() const { return map_.restore.standby; }
+
+  ClusterMap map_;
+};
+
+TEST_F(StandbyStateTest, OpensOnlyAtAPointAndAfterItsMark) {
+  EXPECT_FALSE(Apply(Of(Step::kBegin, 1))) << "changes need a first point";
+  Reach(1, /*all=*/true);
+  EXPECT_FALSE(Apply(Of(Step::kOpen, 1)));
+  EXPECT_FALSE(Apply(ChangeRestore{ChangeRestore::Step::kAbandon, {.id = 1}}));
+  ASSERT_TRUE(Apply(Of(Step::kBegin, 2)));
+  EXPECT_FALSE(Apply(Of(Step::kProgress, 1)));
+  EXPECT_FALSE(Apply(Of(Step::kReach, 2))) << "not all is written";
+  ASSERT_TRUE(Apply(Of(Step::kPromote, 2)));
+  EXPECT_FALSE(Apply(Of(Step::kBegin, 3))) << "of a follower";
+  EXPECT_FALSE(Apply(Of(Step::kOpen, 2)));
+  ASSERT_TRUE(Apply(Of(Step::kOpen, 2, /*all=*/true)));
+  EXPECT_FALSE(map_.restore.RejectsClients());
+  EXPECT_EQ(standby().number, 1u);
+  EXPECT_FALSE(Apply(Of(Step::kBegin, 3, /*all=*/true))) << "until a demotion";
+  ASSERT_TRUE(Apply(Of(Step::kDemote, 0)));
+  Reach(3, /*all=*/true);
+  EXPECT_TRUE(standby().complete() && !standby().promoted);
+}
+
+TEST_F(StandbyStateTest, AMismatchNeedsAllKeysAgain) {
+  Reach(1, /*all=*/true);
+  ChangeStandby report = Of(Step::kReport, 1);
+  report.delay = kKeysMismatch;
+  ASSERT_TRUE(Apply(report));
+  EXPECT_FALSE(Apply(Of(Step::kReach, 1)));
+  EXPECT_FALSE(Apply(Of(Step::kBegin, 2)));
+  ASSERT_TRUE(Apply(Of(Step::kReport, 1)));
+  EXPECT_EQ(standby().delay, kKeysMismatch);
+  Reach(2, /*all=*/true);
+  EXPECT_EQ(standby().delay, "");
+}
+
+TEST_F(StandbyStateTest, ALateDemotionDoesNotCloseTheKeysAgain) {
+  const ChangeStandby late = Of(Step::kDemote, 0);
+  ASSERT_TRUE(Apply(Of(Step::kUndoDemotion, 0)));
+  EXPECT_FALSE(Apply(late));
+  ASSERT_TRUE(Apply(Of(Step::kDemote, 0)));
+  EXPECT_TRUE(map_.restore.RejectsClients());
+  EXPECT_FALSE(map_.restore.ClosesKeys()) << "its cuts are restore points";
+}
+
+TEST_F(StandbyStateTest, NeedsItsLevelAndKeepsItsBytes) {
+  EXPECT_EQ(absl::BytesToHexString(EncodeDirectoryChange(ChangeStandby{
+                Step::kReach, 2, {}, "t", true, false, 4, {}, "d"})),
+            "01230302000000000000000000"
+            "0174010004000164");
+  EXPECT_EQ(absl::BytesToHexString(
+                EncodeFields(Standby{1, "t", "r", 2, 3, 4, "d", true, false})),
+            "010174017202030401640100");
+  --map_.feature_level;
+  EXPECT_FALSE(Apply(Of(Step::kDemote, 0)));
+  ++map_.feature_level;
+  ASSERT_TRUE(Apply(Of(Step::kDemote, 0)));
+  EXPECT_EQ(EncodeClusterMap(map_)[0], 13);
 }
 
 // Servers of one feature level must agree on every byte, and backups store the

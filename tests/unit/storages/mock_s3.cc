@@ -310,6 +310,8 @@ MockS3::Reply MockS3::Page(const Request& request) const {
   const std::string token = ValueOf(request.query, "continuation-token");
   auto next = objects_.lower_bound(
       token.empty() ? prefix : token.substr(kTokenPrefix.size()));
+  const std::string after = ValueOf(request.query, "start-after");
+  while (next != objects_.end() && next->first <= after) ++next;
   const auto more = [&] {
     return next != objects_.end() && absl::StartsWith(next->first, prefix);
   };

@@ -85,6 +85,8 @@ inline void ExpectStorageContract(Storage& storage, size_t large_bytes) {
   }
   EXPECT_EQ(Listed(storage), Lines({"a:1", "b-c/x_y.z:3", "b/10:0",
                                     absl::StrCat("b/2:", large_bytes)}));
+  EXPECT_EQ(storage.ListAfter("b/15").value(),
+            (std::vector<StoredFile>{{"b/2", large_bytes}}));
 
   for (const char* name :
        {"", "/a", "a/", "../a", "b/..", ".", "b/c/d", "A", "a?b", "a b"}) {

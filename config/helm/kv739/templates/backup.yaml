@@ -1,4 +1,4 @@
-{{- if .Values.backup.enabled }}
+{{- if and .Values.backup.enabled (not .Values.standby.url) }}
 {{- $name := print (include "kv739.name" .) "-backup" -}}
 apiVersion: apps/v1
 kind: Deployment

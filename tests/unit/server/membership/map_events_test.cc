@@ -38,6 +38,30 @@ TEST(MapEventsTest, MembersOfGroupZeroReportEachChangeByAddress) {
   EXPECT_TRUE(MapEvents(now, now, before.nodes[0].id).empty());
 }
 
+TEST(MapEventsTest, AStandbyReportsItsRoleButNoStep) {
+  kv::ClusterMap map =
+      kv::InitialClusterMap(*kv::ParseClusterFile("a:1\nb:1\nc:1\n", "test"));
+  const auto after = [&map](const kv::Standby& standby) {
+    const kv::ClusterMap before = map;
+    ++map.epoch;
+    map.restore.begun += standby.follows() ? 1 : 0;
+    map.restore.standby = standby;
+    std::string text;
+    for (const MapEvent& event : MapEvents(before, map, map.nodes[0].id)) {
+      const auto& [type, line] = event;
+      text += line;
+    }
+    return text;
+  };
+  EXPECT_EQ(after({.demoted = true}), "the cluster is demoted");
+  EXPECT_EQ(after({.target = "1"}),
+            "the cluster is being rebuilt as a standby");
+  EXPECT_EQ(after({.target = "1", .reached = "1"}), "the cluster is a standby");
+  EXPECT_EQ(after({.target = "2", .reached = "1"}), "");
+  EXPECT_EQ(after({.reached = "2", .promoted = true}),
+            "the cluster is a primary");
+}
+
 TEST(MapEventsTest, NamespacesAreNamedWithoutTheirPrefixes) {
   kv::ClusterMap before =
       kv::InitialClusterMap(*kv::ParseClusterFile("a:1\nb:1\nc:1\n", "test"));

@@ -368,6 +368,46 @@ tests:
               summary: the newest restore point of any backup is 3d 0h 0m 0s old
               runbook: docs/operating/runbooks.md#kv739backupold
 
+  # A backup says why it is late. Its standby stops at minute 5; another one had a mismatch.
+  - interval: 1m
+    input_series:
+      - series: kv739_backup_age_seconds{job="east", instance="A", name="main"}
+        values: 0+60x30
+      - series: kv739_backup_continuous{job="east", instance="A", name="main"}
+        values: 1x30
+      - series: kv739_backup_delayed{job="east", instance="A", name="main", reason="pause budget exhausted"}
+        values: 1x30
+      - series: kv739_standby_point_timestamp_seconds{job="west", instance="B"}
+        values: 0+60x5 300x25
+      - series: kv739_standby_delayed{job="west", instance="B", reason="no new restore point"}
+        values: 1x30
+      - series: kv739_standby_delayed{job="north", instance="C", reason="checksum mismatch"}
+        values: 1
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: Kv739BackupBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: east, name: main}
+            exp_annotations:
+              summary: "the continuous backup main has had no restore point for 15m 0s: pause budget exhausted"
+              runbook: docs/operating/runbooks.md#kv739backupbehind
+      - eval_time: 19m
+        alertname: Kv739StandbyBehind
+      - eval_time: 22m
+        alertname: Kv739StandbyBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: west}
+            exp_annotations:
+              summary: "the standby is being rebuilt, or is at least 15 minutes behind: no new restore point"
+              runbook: docs/operating/runbooks.md#kv739standbybehind
+      - eval_time: 22m
+        alertname: Kv739StandbyMismatch
+        exp_alerts:
+          - exp_labels: {severity: warning, job: north}
+            exp_annotations:
+              summary: the standby's keys did not match the backup's checksum, so it copies all keys again
+              runbook: docs/operating/runbooks.md#kv739standbymismatch
+
   # A restore of lost slots makes progress for 20 minutes, and then stops.
   - interval: 1m
     input_series:

@@ -54,7 +54,8 @@ std::string FullScrape() {
   leader.core.soft.role = raft::Role::kLeader;
   leader.core.peers.emplace_back().match = raft::Index(1);
   leader.size.emplace();
-  leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
+  leader.backup.named = {
+      {.name = "main", .holder = "h; delayed: why", .point_unix_ms = 1}};
   leader.namespaces = {{.name = "orders"}};
   stats.replicas = {leader};
   stats.health.slow_disk = true;
@@ -77,6 +78,9 @@ std::string FullScrape() {
   };
   parts.namespaces = [] {
     return kv::Namespaces{{{"orders", "o/", true, 40, 50}}};
+  };
+  parts.restore = [] {
+    return kv::RestoreState{.standby = {.target = "point", .delay = "why"}};
   };
   parts.refused_clients = [] { return uint64_t{0}; };
   parts.requests = std::make_shared<RequestCounts>();
