@@ -168,8 +168,9 @@ class Chart(unittest.TestCase):
         for status, printed in ((0, "idle\n"), (1, "")):
             mocks = f'kv739() {{ echo "$@"; return {status}; }}; sleep() {{ echo idle; }}; '
             result = run(*shell, mocks + script, name, *container["args"])
-            self.assertEqual((result.returncode, result.stdout),
-                             (status, f"standby follow s3://a/b --s3-endpoint=http://s3\n{printed}"))
+            self.assertEqual(result.returncode, status)
+            self.assertEqual(result.stdout,
+                             f"standby follow s3://a/b --s3-endpoint=http://s3\n{printed}")
 
     def test_all_pods_have_the_chosen_user(self) -> None:
         for value, user in (("null", 10739), ("1000620000", 1000620000), ("auto", None)):
