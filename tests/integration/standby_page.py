@@ -107,8 +107,8 @@ class Site(fixture.Cluster):
         return (self.status().get("closed") or {}).get("standby") or {}
 
     def metric(self, name: str) -> float:
-        url = f"http://127.0.0.1:{self.metrics_ports[0]}/metrics"
-        with urllib.request.urlopen(url) as response:
+        url = f"https://127.0.0.1:{self.metrics_ports[0]}/metrics"
+        with urllib.request.urlopen(url, context=self.tls) as response:
             found = re.search(f"^{re.escape(name)} (.*)", response.read().decode(), re.MULTILINE)
         return float(found[1]) if found else -1
 
