@@ -38,6 +38,7 @@ constexpr uint8_t kNamespaceMapFormat = 9;
 constexpr uint8_t kUnusedMapFormat = 10;
 constexpr uint8_t kHostMapFormat = 11;
 constexpr uint8_t kGroupSizeMapFormat = 12;
+constexpr uint8_t kStandbyMapFormat = 13;  // the standby, before the tokens
 constexpr size_t kChecksumBytes = 8;
 
 // As runs of slots with one owner.
@@ -133,6 +134,7 @@ auto MapBody(uint8_t format, auto& map) {
       If(format >= kNamespaceMapFormat, map.namespaces),
       If(format >= kHostMapFormat, map.spread_over_hosts),
       If(format >= kGroupSizeMapFormat, map.group_size, map.feature_level),
+      If(format >= kStandbyMapFormat, map.restore.standby),
       If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
@@ -160,6 +162,7 @@ uint32_t LevelToRead(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.restore.standby != Standby()) return kStandbyMapFormat;
   if (map.group_size != kDefaultGroupSize) return kGroupSizeMapFormat;
   if (map.spread_over_hosts) return kHostMapFormat;
   if (std::ranges::any_of(map.groups, &GroupInfo::unused))
@@ -305,7 +308,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kGroupSizeMapFormat) {
+  if (*format > kStandbyMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!Read(&in, MapIdentity(*format, *map))) return Malformed("map");
@@ -367,6 +370,9 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   }
   if (map.feature_level < kBackupLevel && map.restore != RestoreState()) {
     return Malformed("map: a restore without its feature level");
+  }
+  if (map.feature_level < kStandbyLevel && map.restore.standby != Standby()) {
+    return Malformed("map: a standby without its feature level");
   }
   if (map.feature_level < kZoneLevel && AnyZone(map)) {
     return Malformed("map: zones without their feature level");

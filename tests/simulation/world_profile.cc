@@ -110,6 +110,8 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"resizes", 0, 4'000},
     {"catch-up", 0, 0},  // in some of the others
     {"views", 50, 0},
+    {"standby", 60, 0},
+    {"demotions", 60, 0},
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -130,10 +132,12 @@ constexpr uint64_t kSicknessStream = 0x51c4;
 constexpr uint64_t kColdStream = 0xc01d;
 constexpr uint64_t kGroupSizeStream = 0x3035;
 constexpr uint64_t kViewStream = 0x71e3;
+constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
-    Fault::kWrongDates, Fault::kPutBack};
+    Fault::kWrongDates, Fault::kPutBack,       Fault::kStandby,
+    Fault::kDemotions};
 
 void Drop(std::initializer_list<Fault> faults, Profile* p) {
   for (Fault fault : faults) p->faults.reset(static_cast<size_t>(fault));
@@ -318,11 +322,23 @@ void DrawBackups(const Options& options, sim::SimRandom* random, Profile* p) {
     p->feed_keep_bytes = std::min(p->feed_keep_bytes, p->feed_backup_bytes);
     p->append_keys = 0;  // one of their events may be larger than that
   }
+  // These expect keys to be served, or the map to be theirs.
+  for (const Fault other : {Fault::kRestores, Fault::kPutBack,
+                            Fault::kHeavyWrites, Fault::kZones}) {
+    if (!p->has(other) || !p->has(Fault::kDemotions)) continue;
+    Drop({options.with[static_cast<size_t>(Fault::kDemotions)] &&
+                  other != Fault::kZones
+              ? other
+              : Fault::kDemotions},
+         p);
+  }
   if (options.earlier == nullptr) return;
+  Drop({Fault::kStandby, Fault::kDemotions}, p);
   // The restored keys are in no history, so only the applications run.
   p->workers = p->keys = p->append_keys = 0;
   p->clients = std::max(p->clients, 2);
-  p->await_restore = random->Chance(1, 2);
+  p->await_restore = random->Chance(1, 2) || options.is_standby;
+  p->is_standby = options.is_standby;
 }
 
 void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
@@ -495,12 +511,14 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom health(sim::SimRandom(options.seed + kHealthStream).Next());
   sim::SimRandom sickness(
       sim::SimRandom(options.seed + kSicknessStream).Next());
+  sim::SimRandom standby(sim::SimRandom(options.seed + kStandbyStream).Next());
   sim::SimRandom cold(sim::SimRandom(options.seed + kColdStream).Next());
   sim::SimRandom views(sim::SimRandom(options.seed + kViewStream).Next());
   sim::SimRandom unused(0);  // for kinds that are drawn below
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kViews)        ? views
+        i >= static_cast<size_t>(Fault::kStandby)      ? standby
+        : i == static_cast<size_t>(Fault::kViews)      ? views
         : i > static_cast<size_t>(Fault::kColdKeys)    ? unused
         : i == static_cast<size_t>(Fault::kColdKeys)   ? cold
         : i == static_cast<size_t>(Fault::kSickServer) ? sickness
