@@ -398,7 +398,16 @@ class BackupTask final : public ReplicaTask {
                      Continue(std::move(request), std::move(then)));
   }
 
+  // Older programs could not read the standby.
   kv::ClusterFacts Facts(const Operation& request) const {
+    kv::ClusterFacts facts = Facts();
+    if (!std::get_if<kv::ChangeStandby>(request.As<kv::BackupRequest>())) {
+      facts.restore.standby = {};
+    }
+    return facts;
+  }
+
+  kv::ClusterFacts Facts() const {
     const auto map = context_.machine().directory();
     const HostOptions& options = context_.options();
     kv::ClusterFacts facts{
@@ -412,9 +421,6 @@ class BackupTask final : public ReplicaTask {
         .max_value_bytes = options.max_value_bytes,
         .portable_keys = options.portable_keys,
         .servers = DescribeDisks(*map, context_.directory().rooms())};
-    if (!std::get_if<kv::ChangeStandby>(request.As<kv::BackupRequest>())) {
-      facts.restore.standby = {};  // older programs could not read it
-    }
     for (const kv::GroupInfo& group : map->groups) {
       if (group.MayHaveHadSlots()) {
         facts.groups.push_back(group.id);

@@ -115,7 +115,7 @@ std::optional<kv::Result> CutCoordinator::RejectionOf(
     std::string limit = views.WhyNotFor(waiter.hold.caller);
     if (limit.empty()) limit = views.WhyFull();
     if (!limit.empty()) return kv::Failure(kv::Code::kOverloaded, limit);
-    if (context_.map()->restore.ClosesKeys())
+    if (context_.map()->restore.RejectsClients())
       return CutMustWait(kKeysAreClosed);
   }
   if (std::max(next_nanos, now()) <= waiter.request.deadline_nanos &&
