@@ -78,7 +78,7 @@ class ViewReaders final : public Workload {
   }
 
   void BeginPass(const RoundPointer& round) {
-    if (++round->passes > 2) return Close(round);
+    if (++round->passes > 2) return CloseView(round);
     const std::vector<std::string>& keys = world_->applications()->keys();
     round->unread.assign(keys.begin(), keys.end());
     round->walk.reset();
@@ -173,7 +173,7 @@ class ViewReaders final : public Workload {
     Fail("a view is the state of no instant of its call: " + difference);
   }
 
-  void Close(const RoundPointer& round) {
+  void CloseView(const RoundPointer& round) {
     ++world_->result().views_read;
     const auto end = [this, round](const kv::Result& /*closed*/) {
       if (!round->is_last) return Next();
