@@ -60,6 +60,17 @@ class SmallServers(fixture.Cluster):
         status = "".join(Path(f"/proc/{s.pid}/status").read_text() for s in self.servers.values())
         return max(map(int, re.findall(r"RssAnon:\s+(\d+)", status)), default=0) >> 10
 
+    def oom_kills(self):
+        """How many processes the kernel has killed in the servers' control groups."""
+        kills = 0
+        for group in self.groups.values():
+            events = group / "memory.events"
+            if not events.exists():
+                events = group / "memory.oom_control"  # version 1 of control groups
+            (count,) = re.findall(r"^oom_kill (\d+)$", events.read_text(), re.MULTILINE)
+            kills += int(count)
+        return kills
+
     def free_mib(self):
         disks = [os.statvfs(self.disk(address)) for address in self.addresses]
         return min(disk.f_bavail * disk.f_frsize for disk in disks) >> 20

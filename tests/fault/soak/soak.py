@@ -2,7 +2,8 @@
 """Three servers of the smallest size run all workloads while their disks fill and empty.
 
 In each cycle, another program also takes all free space for a while. No server may exceed its
-memory, use up its disk or stop, small gets must stay fast, and every workload must succeed again.
+memory, use up its disk or stop, and the kernel may kill no script's process. Small gets must stay
+fast, and every workload must succeed again.
 """
 
 import argparse
@@ -44,10 +45,15 @@ class Soak:
             cluster.callback(worker.kill)
         self.client = cluster.enter_context(kv739.connect(config, timeout=10))
 
+    def check_processes(self):
+        for server in self.cluster.servers.values():
+            server.check_running()
+        # A server survives that and starts another process, and the workloads retry.
+        check(self.cluster.oom_kills() == 0, "out of memory: the kernel killed a script's process")
+
     def wait_for(self, what, condition, timeout_s=300):
         def checked():
-            for server in self.cluster.servers.values():
-                server.check_running()
+            self.check_processes()
             check(all(worker.is_alive() for worker in self.workers), "a workload has failed")
             if (free := self.cluster.free_mib()) < self.least_free_mib:
                 self.least_free_mib = free
@@ -125,6 +131,7 @@ def main():
                   f"least free {soak.least_free_mib} MiB, {sum(soak.latencies)} gets, "
                   f"p99 {soak.latency_ms(0.99)} ms, slowest {soak.latency_ms(1)} ms", flush=True)
         backup.check_running()
+        soak.check_processes()
         check(soak.peak_mib <= MEMORY_MIB, "a server has exceeded its memory limit")
         check(not soak.ran_out, "a server has used up its reserve")
         check(soak.latency_ms(0.99) <= MAX_P99_MS, "small gets are too slow")
