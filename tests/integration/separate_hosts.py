@@ -2,6 +2,7 @@
 """The acceptance test: the whole life of a cluster whose servers and client have separate hosts.
 
 The hosts follow the recipe of docs/start/install.md, and all other settings have their defaults.
+The case Readme types the shorter block of the README instead.
 """
 
 import json
@@ -13,7 +14,7 @@ import unittest
 from typing import Any
 
 import fixture
-from host_network import Host, Site, address_of
+from host_network import Host, Site, address_of, unit_value
 
 CLUSTER_FILE = "/etc/kv739/cluster.conf"
 SETTINGS = "/etc/kv739/kv739d.yaml"
@@ -191,6 +192,54 @@ class Life(HostsCase):
 
     def test_three_servers_on_each_host(self) -> None:
         self.live(3)
+
+
+class Readme(HostsCase):
+    """Types the README's block for three hosts. The hosts have neither apt nor systemd, so:
+
+    - `apt install` only checks the names of the packages and their dependencies. The programs come
+      from `cmake --install`, and the settings file is the package's. cmake/package/try.sh
+      installs the real packages.
+    - `systemctl start` runs the unit's ExecStart with its Environment and EnvironmentFile, but as
+      the test's user and without the unit's sandbox.
+    """
+
+    HOSTS = 3
+
+    def check_packages(self, files: list[str]) -> None:
+        definitions = (fixture.ROOT / "cmake/Package.cmake").read_text()
+        # A dependency on another of these packages names their common version.
+        needs = {name: set(re.findall(r"([\w-]+) \(>?= \$\{version\}\)", rest))
+                 for name, rest in re.findall(r"(?ms)^kv739_deb\(\S+ (\S+) (.*?)\)$", definitions)}
+        names = {file.removeprefix("./").removesuffix("_*.deb") for file in files}
+        self.assertCountEqual(files, [f"./{name}_*.deb" for name in names])
+        self.assertLessEqual({"kv739-server", "kv739"}, names)
+        for name in names:
+            self.assertLessEqual(needs[name], names, name)
+
+    def type(self, host: Host, commands: str) -> None:
+        for command in commands.splitlines():
+            if command.startswith("apt install "):
+                self.check_packages(command.split()[2:])
+            elif command == "systemctl start --no-block kv739d":
+                host.run(f"test -e {unit_value('ConditionPathExists')}")
+                host.start_service()
+            else:
+                self.assertNotRegex(command, r"\b(apt|apt-get|dpkg|systemctl)\b")
+                host.run(command)
+
+    def test_from_the_packages_to_a_put(self) -> None:
+        ((on_each, on_one),) = re.findall(
+            r"```sh\n# On each host:\n(.*?)# Then on any one of them:\n(.*?)```",
+            (fixture.ROOT / "README.md").read_text(), re.DOTALL)
+        db1, db2, db3 = (self.site.hosts[f"db{n}"] for n in (1, 2, 3))
+        for host in (db1, db2, db3):
+            self.type(host, on_each)
+        self.type(db3, on_one)
+        # The README promises that the cluster survives the loss of a host.
+        db3.lose_power()
+        for host in (db1, db2):
+            self.assertEqual(host.run("kv739 get greeting").stdout.strip(), "hello")
 
 
 class Rules(HostsCase):
