@@ -27,8 +27,10 @@ suites=$(sed 's/\..*//' <<<"$tests" | sort -u)
 programs=$(cat $(find tests/ -name CMakeLists.txt))
 
 # Suite.Name, wherever it stands but in programs whose own names look so.
+# StackExchange.Redis is a client library.
 names=$(awk '/^```/ { inside = !inside; program = inside && /^```(go|java)$/ } !program' "${pages[@]}" |
-  grep -oE '\b[A-Z][A-Za-z0-9]+\.[A-Z][A-Za-z0-9]+\b' | sort -u || true)
+  grep -oE '\b[A-Z][A-Za-z0-9]+\.[A-Z][A-Za-z0-9]+\b' | grep -vxF StackExchange.Redis |
+  sort -u || true)
 while read -r name; do
   [ -z "$name" ] || complain "pages name a test that is not there: $name"
 done < <(comm -23 <(echo "$names") <(echo "$tests"))
