@@ -243,7 +243,7 @@ groups:
         annotations:
           summary: >-
             the continuous backup {{ $labels.name }} has had no restore point for {{ $value | humanizeDuration }}
-            {{- with printf "kv739_backup_delayed{job=%q, name=%q}" $labels.job $labels.name | query }}: {{ first . | label "reason" }}{{ end }}
+            {{- with printf `kv739_backup_delayed{job=%q, name=%q}` $labels.job $labels.name | query }}: {{ first . | label "reason" }}{{ end }}
           runbook: docs/operating/runbooks.md#kv739backupbehind
 
       # An incremental backup writes a new base at its next run, and needs nobody.
@@ -271,7 +271,7 @@ groups:
         annotations:
           summary: >-
             the standby is being rebuilt, or is at least 15 minutes behind
-            {{- with printf "kv739_standby_delayed{job=%q}" $labels.job | query }}: {{ first . | label "reason" }}{{ end }}
+            {{- with printf `kv739_standby_delayed{job=%q}` $labels.job | query }}: {{ first . | label "reason" }}{{ end }}
           runbook: docs/operating/runbooks.md#kv739standbybehind
 
       - alert: Kv739StandbyMismatch

@@ -534,7 +534,7 @@ absl::Status BackupRun::CheckPatience() {
   if (awaits_points && ms >= 2 * options_.point_every_ms) {
     const bool reads = feed_->progressed_at() > progressed_at_;
     job_.holder->SetDelay(
-        absl::StrContains(last_failure_.message(), "pause was too recent")
+        absl::StrContains(last_failure_.message(), kv::CutRun::kTooRecent)
             ? kv::kDelayOfPauses
         : point_ && reads ? kv::kDelayOfChanges
                           : kv::kDelayOfGroups);

@@ -73,8 +73,7 @@ void CutRun::Add(const Answers& answers, uint64_t now_micros) {
 void CutRun::AddProbe(raft::GroupId group,
                       const absl::StatusOr<BackupAnswer>& answer) {
   if (answer.ok() && answer->retry_after_ms != 0) {
-    Fail(absl::UnavailableError("the last pause was too recent"),
-         answer->retry_after_ms);
+    Fail(absl::UnavailableError(kTooRecent), answer->retry_after_ms);
   } else if (!answer.ok() && absl::c_linear_search(facts_.owners, group)) {
     Fail(answer.status(), kRetryWhileDownMs);
   } else if (!answer.ok()) {

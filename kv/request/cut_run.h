@@ -22,6 +22,7 @@ class CutRun {
   static constexpr uint64_t kRetryMs = 100;
   // Attempts take long while a group is down, and their callers have more work.
   static constexpr uint64_t kRetryWhileDownMs = 2000;
+  static constexpr char kTooRecent[] = "the last pause was too recent";
 
   // Begins an attempt. The limit of its pause follows from the earlier ones.
   void Begin(ClusterFacts facts, uint64_t id, uint64_t now_micros);

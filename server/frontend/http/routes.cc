@@ -130,8 +130,9 @@ void HandleTransaction(Services* s, const RouteRequest& request,
 
 void HandleView(const KeyClient& client, const RouteRequest& request,
                 http::Reply reply) {
-  kv::Step given{kv::Action::kView};
+  kv::Step given{kv::Action::kPut};  // which takes a time to live in that form
   absl::Status status = ReadWriteOptions(request, &given);
+  given.action = kv::Action::kView;
   if (request.method != "POST") {
     status.Update(SetOption(kv::Option::kView, request.Tail(), &given.options));
   }

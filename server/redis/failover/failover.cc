@@ -145,7 +145,9 @@ std::vector<Switch> Failover::Tick(bool stopping) {
     if (state > kDown || !lost_ticks_.contains(node.id)) continue;
     const bool is_sure =
         count(lost_ticks_[node.id], true) > kConfirmTicks || state == kStopping;
-    if (!is_sure || best == nullptr || best->state != kReady) continue;
+    // A server that stops cannot wait for a better one.
+    const State enough = stopping ? kWasReady : kReady;
+    if (!is_sure || best == nullptr || best->state < enough) continue;
     lost_ticks_.erase(node.id);
     switches.push_back({address, best->address});
     if (address.host.empty()) switches.back().from = {node.address.host, port};

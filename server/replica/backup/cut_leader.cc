@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "kv/base/fields.h"
+#include "kv/request/cut_run.h"
 #include "raft/planted.h"
 #include "server/replica/backup/backup_reply.h"
 #include "server/replica/backup/cut_message.h"
@@ -14,7 +15,6 @@ namespace {
 
 constexpr char kPauseEnded[] =
     "its pause ended before the other groups were ready";
-constexpr char kCutTooSoon[] = "its last pause was too recent";
 // A pause whose time is over holds nothing up. It is forgotten this much later.
 constexpr uint64_t kForgetPauseNanos = 2'000'000'000;
 constexpr size_t kMaxCutsAlone = 16;
@@ -85,8 +85,7 @@ void CutLeader::Probe(Operation request) {
 void CutLeader::BeginPause(Operation request, const kv::CutRound& round) {
   if (!pause_ || pause_->id != round.id) {
     if (const uint32_t wait = MillisToWait()) {
-      return ReplyToBackup(context_, request,
-                           {.rejection = kCutTooSoon, .retry_after_ms = wait});
+      return ReplyToBackup(context_, request, {kv::CutRun::kTooRecent, wait});
     }
     EndPause();
     const uint64_t now = context_.turn().now_nanos;

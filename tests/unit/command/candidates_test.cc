@@ -26,9 +26,9 @@ std::string After(std::vector<std::string> words) {
 TEST(Candidates, Verbs) {
   EXPECT_THAT(After({""}), AllOf(HasSubstr("get\tPrint the value of a key"),
                                  HasSubstr("\nserver\t")));
-  EXPECT_EQ(After({"sta"}),
+  EXPECT_EQ(After({"stat"}),
             "status\tShow cluster health (exit status 4 if degraded)\n");
-  EXPECT_THAT(After({"help", "sta"}), StartsWith("status\t"));
+  EXPECT_THAT(After({"help", "stat"}), StartsWith("status\t"));
   EXPECT_THAT(After({"server", "sta"}), StartsWith("start\t"));
   EXPECT_THAT(After({"--timeout", "get", "server", "sta"}),
               StartsWith("start\t"));

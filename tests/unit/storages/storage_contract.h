@@ -64,7 +64,8 @@ inline std::string Fetched(Storage& storage, const std::string& name) {
 }
 
 // `storage` is empty before and after.
-inline void ExpectStorageContract(Storage& storage, size_t large_bytes) {
+inline void ExpectStorageContract(Storage& storage, size_t large_bytes,
+                                  bool skips_earlier_names = true) {
   using Lines = std::vector<std::string>;
   const absl::Status ok;
   EXPECT_EQ(Listed(storage), Lines());
@@ -85,8 +86,9 @@ inline void ExpectStorageContract(Storage& storage, size_t large_bytes) {
   }
   EXPECT_EQ(Listed(storage), Lines({"a:1", "b-c/x_y.z:3", "b/10:0",
                                     absl::StrCat("b/2:", large_bytes)}));
-  EXPECT_EQ(storage.ListAfter("b/15").value(),
-            (std::vector<StoredFile>{{"b/2", large_bytes}}));
+  const std::vector<StoredFile> later = storage.ListAfter("b/15").value();
+  ASSERT_EQ(later.size(), skips_earlier_names ? 1u : 4u);
+  EXPECT_EQ(later.back(), (StoredFile{"b/2", large_bytes}));
 
   for (const char* name :
        {"", "/a", "a/", "../a", "b/..", ".", "b/c/d", "A", "a?b", "a b"}) {

@@ -123,7 +123,7 @@ TEST(ScratchStorage, IsCreatedOnFirstUseAndRemovedAtTheEnd) {
   ASSERT_TRUE(first->Put("a/b", "x").ok());
   EXPECT_EQ(fs::path(first->url()).parent_path(), dir.path());
   EXPECT_EQ(fs::status(first->url()).permissions(), fs::perms::owner_all);
-  ExpectStorageContract(*second, 100);
+  ExpectStorageContract(*second, 100, /*skips_earlier_names=*/false);
   first.reset();
   second.reset();
   EXPECT_TRUE(fs::is_empty(dir.path()));

@@ -151,7 +151,8 @@ HostStats FullStats() {
   ReplicaStats follower = leader;
   follower.data_model = {};
   leader.size = SizeStats{.keys = 32, .bytes = 33, .exact = true};
-  leader.backup.named = {{.name = "main", .point_unix_ms = 1}};
+  leader.backup.named = {
+      {.name = "main", .holder = "h; delayed: why", .point_unix_ms = 1}};
   leader.namespaces = {{"orders", {34, 35}, true, true}, {.name = "removed"}};
   follower.group = raft::GroupId(12);
   follower.core.soft = {raft::Role::kFollower, raft::Term(9), raft::NodeId()};
@@ -211,6 +212,9 @@ struct FakeNode {
     parts.condition = [this] { return condition; };
     parts.namespaces = [] {
       return kv::Namespaces{{{"orders", "o/", true, 40, 50}}};
+    };
+    parts.restore = [] {
+      return kv::RestoreState{.standby = {.target = "point", .delay = "why"}};
     };
     parts.refused_clients = [] { return uint64_t{9}; };
     const auto counts = std::make_shared<RequestCounts>();
