@@ -211,6 +211,8 @@ void Engine::Send(const OperationPtr& operation) {
   }
   AddAttempt(operation, *node);
   operation->phase = Phase::kTrying;
+  operation->lacks_wait =
+      !connected_ && operation->request.action == kv::Action::kView;
   operation->probes = operation->request.IsRedisBatch() && !InDoubt(*operation);
   operation->next_step =
       now_ + Patience(*operation) / (operation->probes ? 3 : 1);
@@ -303,6 +305,11 @@ void Engine::OnTimer(const OperationPtr& operation) {
   const uint64_t tag = operation->attempts.back();
   const Attempt& attempt = attempts_.at(tag);
   const NodeIndex node = attempt.node;
+  // A second copy would open a view that nobody closes.
+  if (attempt.sent && std::exchange(operation->lacks_wait, false)) {
+    operation->next_step = now_ + Patience(*operation);
+    return ArmNext(operation);
+  }
   if (IsVoting() && !Admits(node)) {  // it has answered, but others have not
     operation->next_step = now_ + kFirstTryTimeout;
     return ArmNext(operation);

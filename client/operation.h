@@ -153,6 +153,7 @@ class Operation {
   kv::Code refusal = kv::Code::kOk;  // the last one
   bool stray = false;                // is among the engine's strays
   bool tried = false;                // sent before
+  bool lacks_wait = false;           // its try has only the time to connect
   bool probes = false;  // a Redis batch: its next retry goes to the same server
   uint32_t free_tries = 0;
   uint32_t free_hops = 0;

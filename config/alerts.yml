@@ -281,6 +281,14 @@ groups:
           summary: "the standby's keys did not match the backup's checksum, so it copies all keys again"
           runbook: docs/operating/runbooks.md#kv739standbymismatch
 
+      - alert: Kv739SwitchUnfinished
+        expr: max by (job) (kv739_standby_switching) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster serves no keys, because it is demoted or its promotion is unfinished"
+          runbook: docs/operating/runbooks.md#kv739switchunfinished
+
       - alert: Kv739RestoreStalled
         expr: >
           max by (job) (kv739_restore_in_progress + kv739_restore_awaited) > 0

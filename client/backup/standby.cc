@@ -46,7 +46,7 @@ class StandbyRun {
           !IsWrongUse(status)) {
         environment_.OnWarning(absl::StrCat(status.message(), "; retrying"));
       }
-      if (!status.ok()) Report(culprit_);
+      if (!status.ok() && !IsWrongUse(status)) Report(culprit_);
       polls = status.ok() ? 1 : std::min(polls + 1, kLongestPauseInPolls);
       if (!cluster_.Sleep(polls * job_.poll_ms).ok()) return Stopped();
     }
@@ -58,13 +58,9 @@ class StandbyRun {
     if (!status.ok()) return status;
     if (!IsPromoted())
       return absl::FailedPreconditionError("the cluster is not a standby");
-    const bool torn = standby_.follows() && !standby_.complete();
+    const bool torn = IsTorn();
     status = CheckAtLeast(standby_.number);
-    if (status.ok() && job_.options.with_tokens && standby_.follows()) {
-      status = planner_.NewestHead().status();
-      if (status.ok())
-        status = RestoreTokens(&cluster_, planner_.chain()).status();
-    }
+    if (status.ok() && job_.options.with_tokens) status = CopyTokens();
     if (status.ok())
       status = Open({.step = StandbyChange::kOpen, .all = job_.incomplete});
     if (!status.ok()) return status;
@@ -90,6 +86,8 @@ class StandbyRun {
 
  private:
   bool IsPromoted() const { return standby_.promoted && !standby_.demoted; }
+  bool IsTorn() const { return standby_.follows() && !standby_.complete(); }
+  bool Insists() const { return job_.force || job_.incomplete; }
   bool IsMine() const { return running_ && running_->arguments == id_; }
   uint64_t AgeMs(uint64_t unix_ms) const {
     return std::max(environment_.WallMillis(), unix_ms) - unix_ms;
@@ -116,15 +114,16 @@ class StandbyRun {
     return status;
   }
 
+  bool HasOtherUrl() const {
+    return standby_.follows() && !job_.options.replace &&
+           running_->source != job_.repository->storage().url();
+  }
+
   // A backup may have several URLs, but a wrong one must not replace all keys.
   absl::Status List(const std::string& after) {
     culprit_ = kv::kDelayOfStorage;
     absl::Status status = planner_.List(after);
-    if (!status.ok() || !standby_.follows() || job_.options.replace ||
-        running_->source == job_.repository->storage().url() ||
-        planner_.Find(standby_.target)) {
-      return status;
-    }
+    if (!HasOtherUrl() || planner_.Find(standby_.target)) return status;
     return absl::FailedPreconditionError(absl::StrCat(
         "the cluster is a standby of ", running_->source,
         "; use that URL, or change it with `kv739 standby follow --replace`"));
@@ -135,12 +134,20 @@ class StandbyRun {
       return absl::FailedPreconditionError(
           "this is the cluster's own backup; run this command at the standby");
     }
+    if (!step.since && !IsTorn() && step.point.number <= standby_.number &&
+        step.point.unix_ms <= standby_.unix_ms) {
+      return absl::DataLossError(absl::StrCat(
+          "the backup has no point after ", standby_.number,
+          ", which this cluster had reached; check the URL and the storage"));
+    }
     kv::ChangeStandby change{.term = standby_.term,
                              .target = step.point.ToString(),
                              .all = !step.since,
                              .promotes = IsPromoted(),
                              .unix_ms = step.point.unix_ms};
     if (change.all) environment_.OnNote("copying " + DescribePoint(step.point));
+    if (change.all && !step.chain.head.prefix.empty())
+      environment_.OnWarning("the standby gets only the backup's prefix");
     RestoreOptions options = job_.options;
     options.replace = options.open = options.without_namespaces = true;
     RestoreSource source(&environment_, job_.repository, job_.scratch, &options,
@@ -162,7 +169,7 @@ class StandbyRun {
     change.step = StandbyChange::kReach;
     change.restore = target.restore();
     change.namespaces = source.chain().namespaces;
-    if (AgeMs(change.unix_ms) >= kLatePointMs)
+    if (!change.all && AgeMs(change.unix_ms) >= kLatePointMs)
       change.delay = kv::kDelayOfChanges;
     status = ChangeMap(&cluster_, change, &facts_);
     if (status.ok())
@@ -250,11 +257,20 @@ class StandbyRun {
         "the newest restore point is ", number, ", not ", job_.at_least));
   }
 
+  absl::Status CopyTokens() {
+    absl::Status status = standby_.follows() ? absl::OkStatus() : List("");
+    if (status.ok()) status = planner_.NewestHead().status();
+    if (status.ok()) return RestoreTokens(&cluster_, planner_.chain()).status();
+    if (!Insists()) return status;
+    environment_.OnWarning("no tokens were copied; repeat this command later");
+    return absl::OkStatus();
+  }
+
   // Marks the map, and makes the last step.
   absl::Status CatchUp() {
-    const bool insists = job_.force || job_.incomplete;
     absl::Status read = List("");
-    if (!read.ok() && !insists) return Annotate("without --force", read);
+    if (!read.ok() && HasOtherUrl()) return read;
+    if (!read.ok() && !Insists()) return Annotate("without --force", read);
     const uint64_t age_ms = AgeMs(planner_.newest().unix_ms);
     if (age_ms < kLivePrimaryMs && !job_.force && job_.at_least == 0 &&
         !IsPromoted()) {
@@ -274,7 +290,7 @@ class StandbyRun {
       read = step.ok() ? Write(**std::move(step)) : step.status();
       if (culprit_ != kv::kDelayOfStorage && !job_.incomplete) status = read;
     }
-    if (!status.ok() || !insists || absl::IsCancelled(read)) return read;
+    if (!status.ok() || !Insists() || absl::IsCancelled(read)) return read;
     environment_.OnWarning(std::string(read.message()));
     return Describe();
   }

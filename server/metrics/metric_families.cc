@@ -684,6 +684,9 @@ void Builder::Restore(const kv::RestoreState& state) {
     const std::string reason = absl::CHexEscape(standby.delay);
     if (!reason.empty()) delayed.Add({{"reason", reason}}, 1);
   }
+  Gauge("kv739_standby_switching",
+        "1 while a demotion or an unfinished promotion keeps keys closed.",
+        standby.demoted || (standby.promoted && standby.follows()) ? 1 : 0);
   Gauge("kv739_restore_in_progress",
         "1 while an unfinished restore keeps keys closed.",
         state.running && !standby.follows() ? 1 : 0);

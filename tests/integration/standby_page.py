@@ -12,6 +12,7 @@ import json
 import random
 import re
 import shlex
+import shutil
 import signal
 import ssl
 import subprocess
@@ -197,6 +198,7 @@ class StandbyPage(fixture.Case):
         point = self.type(old, demote).split()[-1]
         old.run("kv739 get account/1 --timeout 300", 3, "demoted")
         old.run("kv739 status", 4, "demoted")
+        wait_for("the metric", lambda: old.metric("kv739_standby_switching") == 1)
         new.run(promote.command.replace("815", "99999"), 1, "not 99999")
         promote.command = promote.command.replace("815", point)
         self.type(new, promote)
@@ -271,8 +273,8 @@ class StandbyPage(fixture.Case):
         disaster = self.take("kv739 standby promote", "west")
         self.switch(east, west, WEST, follower)
         west.run("kv739 token list", 0, "app")
-        west.run(self.service(WEST), 0, "was promoted")
-        west.run(f"kv739 standby follow {WEST} --replace $OPTIONS", 0, "was promoted")
+        west.run(self.service(WEST), 0, "has taken over")
+        west.run(f"kv739 standby follow {WEST} --replace $OPTIONS", 0, "has taken over")
         west.run(f"kv739 backup create {WEST} $OPTIONS", 1, "another cluster")
 
         west_backup = self.back_up(west, self.take("kv739 backup follow", "west").command)
@@ -307,6 +309,40 @@ class StandbyPage(fixture.Case):
         self.clients.use(west)
         check(json.loads(west.run("kv739 status --json")).get("closed") is None, "closed keys")
         check(not self.steps, f"not run: {self.steps}")
+
+
+class LostStorage(fixture.Case):
+    def test_a_standby_keeps_its_point(self) -> None:
+        primary, backup = self.cluster, self.cluster.home / "backup"
+        primary.configure(3)
+        primary.start()
+        primary.kv739("put", "a", "old")
+        primary.kv739("backup", "create", backup)
+        shutil.copytree(backup, primary.home / "older")
+        primary.kv739("put", "a", "new")
+        primary.kv739("backup", "create", backup)
+        standby = self.enterContext(fixture.Cluster(fixture.OPTIONS.build))
+        standby.configure(3)
+        standby.start()
+        follow = ["kv739", "standby", "follow", str(backup), "--replace"]
+        standby.spawn(follow).says("the standby has").stop()
+
+        backup.rename(primary.home / "newer")
+        (primary.home / "older").rename(backup)
+        standby.spawn(follow).says("has no point after").stop()
+        typo = standby.kv739("standby", "promote", f"{backup}x", "--force", may_fail=True)
+        self.assertIn(f"standby of {backup};", typo.stderr.replace("file://", ""))
+        shutil.rmtree(backup)
+        promote = ["standby", "promote", backup, "--force", "--with-tokens"]
+        self.assertIn("no tokens", standby.kv739(*promote).stderr)
+        self.assertEqual(standby.kv739("get", "a").stdout.strip(), "new")
+
+        # A forgotten service must not bring the old keys back.
+        (primary.home / "newer").rename(backup)
+        self.assertNotIn("no tokens", standby.kv739(*promote).stderr)
+        standby.kv739("standby", "demote")
+        standby.spawn(follow).says("has no point after").stop()
+        standby.kv739("standby", "demote", "--undo")
 
 
 if __name__ == "__main__":

@@ -13,11 +13,13 @@ import importlib
 import json
 import os
 import random
+import re
 import socket
 import sys
 import threading
 import time
 import unittest
+import urllib.request
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -149,6 +151,16 @@ class Views(fixture.Case):
         lines = self.cluster.kv739("export", "--from", str(url)).stdout.splitlines()
         self.assertEqual(sum(int(json.loads(line)["value"]) for line in lines),
                          len(ACCOUNTS) * BALANCE)
+
+    def test_a_command_closes_its_view_when_its_output_ends_early(self) -> None:
+        self.client.batch([self.kv739.Operation.set(f"big/{n}", "v" * 1000) for n in range(3000)])
+        for verb in ("scan", "export"):
+            for output in ("| head -1", ">/dev/full"):
+                # All but the first wait for their cut, which must not repeat the request.
+                self.cluster.call(["sh", "-c", f"kv739 {verb} --consistent {output}"])
+        url = f"http://127.0.0.1:{self.cluster.metrics_ports[0]}/metrics"
+        wait_for("no view, long before a time to live has passed", lambda: not re.search(
+            rb"^kv739_views{.*} [1-9]", urllib.request.urlopen(url).read(), re.M), 15)
 
     def test_views_do_not_starve_a_backup(self) -> None:
         self.assert_backup_gets_points("kv739")

@@ -1,5 +1,7 @@
 #include "client/command/base/view_options.h"
 
+#include <csignal>
+
 #include "client/command/base/option_values.h"
 
 namespace kv739::command {
@@ -32,9 +34,15 @@ int RunInView(Context& context, const ViewArguments& view,
           ? kv739_client_view_open(*client, 0, ViewTimeoutMs(context), &opened)
           : kv739_client_view_attach(*client, view.token, &opened);
   if (code != KV739_OK) return context.Fail(ExitOf(code), kv739_last_error());
+  // After `| head`, SIGPIPE ends the program only when the view is closed.
+  sigset_t pipe{};
+  sigset_t before{};
+  sigaddset(&pipe, SIGPIPE);
+  pthread_sigmask(SIG_BLOCK, &pipe, &before);
   context.ReplaceData(opened);
   const int exit = action(context);
   kv739_close(context.ReplaceData(*client));
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
   return exit;
 }
 

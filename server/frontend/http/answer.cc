@@ -37,8 +37,8 @@ FailureKind KindOf(kv::Code code) {
     case kDataLoss:
       return {
           410, row.name,
-          "start a new watch without the cursor and with list=true, or open "
-          "a new view"};
+          "for a view, open a new one; for a watch, start a new one without "
+          "the cursor and with list=true"};
     case kUnimplemented:
       return {501, row.name, "nothing was written; see /v1/status"};
     case kDeadlineExceeded:
@@ -48,8 +48,7 @@ FailureKind KindOf(kv::Code code) {
     case kCancelled:
       return {503, "stopping", "use another server"};
     case kResourceExhausted:
-      return {503, "overloaded",
-              "too many operations are queued in this server; retry later"};
+      return {503, "overloaded", "this server is at a limit; retry later"};
     case kUnknown:
       return {504, "outcome_unknown",
               "the write may still take effect, at most once; read the key to "

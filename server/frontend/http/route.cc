@@ -18,10 +18,10 @@ absl::StatusOr<Parameters> ParseQuery(const Route& route,
   if (route.query == Route::Query::kIgnored) return Parameters();
   for (const absl::string_view pair : absl::StrSplit(query, '&')) {
     const absl::string_view name = pair.substr(0, pair.find('='));
-    if (name != "ttl" && name != "ttl_ms") continue;
+    if (name != "ttl" && name != "ttl_ms" && name != "view") continue;
     return absl::InvalidArgumentError(
-        "this route does not take a time to live in the URL; use "
-        "PUT /v1/kv/{key}, or the field ttl of an operation in a batch");
+        "this route does not take a time to live or a view in the URL; use "
+        "/v1/kv/{key}, or the field ttl or view of an operation in a batch");
   }
   return Parameters();
 }

@@ -19,8 +19,7 @@ constexpr uint64_t kGiveWayMs = 2000;
 // A caller that would wait longer is told to return shortly before the attempt.
 constexpr uint64_t kWaitForCutNanos = PauseBudget::kIntervalNanos * 5 / 4;
 
-constexpr char kKeysAreClosed[] =
-    "keys are closed until a restore ends; see `kv739 status`";
+constexpr char kKeysAreClosed[] = "keys are closed; see `kv739 status`";
 
 std::string SilentGroup(raft::GroupId group) {
   return absl::StrCat("group ", group.value(), " has no leader that responds");

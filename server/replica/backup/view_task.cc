@@ -15,7 +15,7 @@ namespace kv739::server {
 namespace {
 
 // The first hold follows a valid cut at once, and never a failed one.
-constexpr uint64_t kUnusedViewNanos = 5'000'000'000;
+constexpr kv::Millis kUnusedViewMs = 5000;
 
 }  // namespace
 
@@ -71,6 +71,7 @@ void ViewTask::OnRequest(Operation request) {
 }
 
 void ViewTask::OnApplied(const kv::ApplyResult& result) {
+  Tick();
   if (const auto entry = kv::DecodeFields<ViewEntry>(result.old_value)) {
     std::visit([this](const auto& one) { Apply(one); }, *entry);
   }
@@ -82,6 +83,11 @@ void ViewTask::OnProgress() {
       last != views_.end()) {
     last->second.store = context_.machine().NewView();
   }
+}
+
+ViewTask::End ViewTask::After(kv::Millis ms) const {
+  return {context_.turn().now_nanos + ms * 1'000'000,
+          context_.machine().clock().now + ms};
 }
 
 void ViewTask::Apply(const OpenView& entry) {
@@ -96,7 +102,7 @@ void ViewTask::Apply(const OpenView& entry) {
       entry.id,
       View{machine.NewView(), machine.slots(), host.view_memory->Add(),
            host.engine->file_bytes() + host.engine->buffered_bytes(),
-           context_.turn().now_nanos});
+           context_.turn().now_nanos, After(kUnusedViewMs)});
 }
 
 // False if a slot came or went between the cut and the entry of the view.
@@ -134,8 +140,7 @@ void ViewTask::Apply(const HoldViews& entry) {
       if (holds.erase(holder) != 0 && holds.empty()) views_.erase(view);
     } else if (holds.contains(holder) ||
                WhyNotFor(hold.caller, view->first).empty()) {
-      holds[holder] = context_.turn().now_nanos +
-                      std::min(hold.ttl_ms, kv::kMaxViewTtl) * 1'000'000;
+      holds[holder] = After(std::min(hold.ttl_ms, kv::kMaxViewTtl));
       reply.held.push_back(hold.token);
     }
   }
@@ -146,10 +151,13 @@ void ViewTask::Apply(const HoldViews& entry) {
 void ViewTask::Tick() {
   const uint64_t now = ticked_nanos_ = context_.turn().now_nanos;
   const LoopContext& loop = context_.loop();
+  const auto is_past = [&](const End& end) {
+    return end.nanos <= now || end.clock <= context_.machine().clock().now;
+  };
   for (auto next = views_.begin(); next != views_.end();) {
     View& view = next->second;
     const size_t ended = std::erase_if(
-        view.holds, [now](const auto& hold) { return hold.second <= now; });
+        view.holds, [&](const auto& hold) { return is_past(hold.second); });
     // The most that compactions have to keep for it.
     const auto kept = static_cast<int64_t>(
         std::min(loop.snapshots->engine->written_bytes() - view.memory->end,
@@ -162,8 +170,7 @@ void ViewTask::Tick() {
                 kept > loop.space->Above(kv::SpaceLedger::Line::kFull) / 4) &&
                !KV739_PLANTED(F3_full_disk_keeps_its_views)) {
       reason = ViewStats::kDisk;
-    } else if (!view.holds.empty() ||
-               (ended == 0 && now < view.opened_nanos + kUnusedViewNanos)) {
+    } else if (!view.holds.empty() || (ended == 0 && !is_past(view.unused))) {
       ++next;
       continue;
     }

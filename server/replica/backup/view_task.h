@@ -41,17 +41,24 @@ class ViewTask final : public ReplicaTask {
   void AddStats(ReplicaStats* stats) const override;
 
  private:
+  // The group's clock counts too, so that a replayed log revives no old view.
+  struct End {
+    uint64_t nanos = 0;
+    kv::Millis clock = 0;
+  };
   struct View {
     std::shared_ptr<const kv::View> store;
     std::shared_ptr<const kv::SlotTable> slots;
     std::shared_ptr<const ViewMemory::Span> memory;
     uint64_t store_bytes = 0;  // when it was opened
     uint64_t opened_nanos = 0;
+    End unused;  // unless it is held by then
     // When each hold ends, by its caller and token.
-    std::map<std::pair<kv::SessionOwner, uint64_t>, uint64_t> holds = {};
+    std::map<std::pair<kv::SessionOwner, uint64_t>, End> holds = {};
     std::string encoded_slots = {};  // in group 0: kv::ViewSlots
   };
 
+  End After(kv::Millis ms) const;
   void Apply(const OpenView& entry);
   void Apply(const HoldViews& entry);
   bool TakeCut(const HoldViews& entry, View* view) const;

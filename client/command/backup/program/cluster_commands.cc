@@ -237,7 +237,7 @@ absl::Status RunStandby(const BackupJob& job) {
       given.undo};
   if (given.verb == BackupArguments::Verb::kStandbyFollow) {
     const absl::Status status = backup::FollowAsStandby(standby);
-    if (status.ok()) job.reporter.Note("the cluster was promoted");
+    if (status.ok()) job.reporter.Note("`standby promote` has taken over");
     return absl::IsCancelled(status) ? absl::OkStatus() : status;
   }
   if (given.verb == BackupArguments::Verb::kPromote) {

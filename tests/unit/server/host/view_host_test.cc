@@ -215,6 +215,22 @@ TEST_F(ViewHostTest, AViewLastsUntilItsLastHolderEnds) {
   EXPECT_EQ(StatsOf(Leader()).open, 0u);
 }
 
+TEST_F(ViewHostTest, AReplayedLogRevivesNoExpiredView) {
+  HostOptions options;
+  options.max_views = 1;
+  Start(1, options);
+  Write("a", "old");
+  const uint64_t expired = Open(1000);
+  hosts_->Tick(2 * kTicksPerSecond);
+  const uint64_t live = Open();
+  const int node = (Leader() + 1) % 5;
+  hosts_->Crash(node);
+  hosts_->Restart(node);
+  hosts_->Tick(kTicksPerSecond / 2);
+  EXPECT_EQ(Read(node, expired, "a").code, kv::Code::kGone);
+  EXPECT_EQ(Read(node, live, "a").value, "old");
+}
+
 TEST_F(ViewHostTest, OneCallerGetsHalfOfTheLimit) {
   HostOptions options;
   options.max_views = 4;

@@ -408,6 +408,21 @@ tests:
               summary: the standby's keys did not match the backup's checksum, so it copies all keys again
               runbook: docs/operating/runbooks.md#kv739standbymismatch
 
+  - interval: 1m
+    input_series:
+      - series: kv739_standby_switching{job="kv739", instance="A"}
+        values: 0 1x20
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: Kv739SwitchUnfinished
+      - eval_time: 12m
+        alertname: Kv739SwitchUnfinished
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739}
+            exp_annotations:
+              summary: the cluster serves no keys, because it is demoted or its promotion is unfinished
+              runbook: docs/operating/runbooks.md#kv739switchunfinished
+
   # A restore of lost slots makes progress for 20 minutes, and then stops.
   - interval: 1m
     input_series:
