@@ -158,6 +158,7 @@ class Backlog(fixture.Case):
         client.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
         ids = [client.call("XADD", "s", "*", "f", b"x" * 1_000_000) for _ in range(70)]
         client = self.restart_with_full_disks()
+        self.assertEqual(len(client.call("XREAD", "STREAMS", "s", ids[7])[0][1]), 62)
         for words in (("XREAD", "STREAMS", "s"), ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s")):
             read = [b"0"]
             for _ in range(2):

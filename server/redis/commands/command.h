@@ -56,6 +56,7 @@ struct Command {
     kBlocks = 1 << 10,        // its handler may await keys; see Attempt
     kSubscription = 1 << 11,  // has no handler: the session executes it
     kOnCollections = 1 << 12,  // it reads all its keys; set for whole families
+    kResumable = 1 << 13,      // its caller continues after its last element
   };
   // Positions in the arguments; a negative `last` counts from the end.
   struct KeyPositions {
@@ -88,6 +89,7 @@ struct Command {
             .seed = seed,
             .needs_values = !Has(kIgnoresValues),
             .adds = Has(kWrite) && !Has(kRemoves | kScript | kScriptBySha),
+            .is_resumable = Has(kResumable),
             .command = this};
   }
   // Calls visit(position) for each argument that `keys` names.

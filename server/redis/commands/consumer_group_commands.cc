@@ -364,11 +364,12 @@ void RunXPending(KeyContext& c) {
 absl::Span<const Command> ConsumerGroupCommands() {
   using enum Command::Flag;
   // An entry must be delivered before its consumer can remove it.
+  constexpr uint16_t kTakes = kWrite | kRemoves | kResumable;
   static constexpr Command kRows[] = {
-      {"xreadgroup", -7, kWrite | kRemoves | kBlocks, {}, RunXReadGroup},
+      {"xreadgroup", -7, kTakes | kBlocks, {}, RunXReadGroup},
       {"xack", -4, kWrite | kRemoves, kOneKey, RunXAck},
       {"xclaim", -6, kWrite | kRemoves, kOneKey, RunXClaim},
-      {"xautoclaim", -6, kWrite | kRemoves, kOneKey, RunXAutoClaim},
+      {"xautoclaim", -6, kTakes, kOneKey, RunXAutoClaim},
       {"xpending", -3, kRead, kOneKey, RunXPending},
   };
   return kRows;

@@ -265,7 +265,7 @@ absl::Span<const Command> HashCommands() {
       {"hexists", 3, kRead, kOneKey, RunHExists},
       {"hlen", 2, kRead, kOneKey, RunHLen},
       {"hstrlen", 3, kRead, kOneKey, RunHStrLen},
-      {"hscan", -3, kRead, kOneKey, RunHScan},
+      {"hscan", -3, kRead | kResumable, kOneKey, RunHScan},
       {"hrandfield", -2, kRead, kOneKey, RunHRandField},
   };
   return kRows;

@@ -101,7 +101,7 @@ absl::Span<const Command> SetCommands() {
       {"sismember", 3, kRead, kOneKey, RunSIsMember<false>},
       {"smismember", -3, kRead, kOneKey, RunSIsMember<true>},
       {"smembers", 2, kRead, kOneKey, RunSMembers},
-      {"sscan", -3, kRead, kOneKey, RunSScan},
+      {"sscan", -3, kRead | kResumable, kOneKey, RunSScan},
       {"spop", -2, kWrite | kRemoves, kOneKey, RunSPop},
       {"srandmember", -2, kRead, kOneKey, RunSRandMember},
       {"smove", 4, kWrite, {1, 2, 1}, RunSMove},

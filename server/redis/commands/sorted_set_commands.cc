@@ -198,7 +198,7 @@ absl::Span<const Command> SortedSetCommands() {
       {"bzpopmax", -3, kPops | kBlocks, {1, -2, 1}, RunBlockingZPop<true>},
       {"zmpop", -4, kPops, {2, 2, 1}, RunZMPop},
       {"bzmpop", -5, kPops | kBlocks, {3, 3, 1}, RunZMPop},
-      {"zscan", -3, kRead, kOneKey, RunZScan},
+      {"zscan", -3, kRead | kResumable, kOneKey, RunZScan},
       {"zrandmember", -2, kRead, kOneKey, RunZRandMember},
   };
   return kRows;

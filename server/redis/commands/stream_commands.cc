@@ -428,7 +428,7 @@ absl::Span<const Command> StreamCommands() {
       {"xlen", 2, kRead, kOneKey, RunXLen},
       {"xrange", -4, kRead, kOneKey, RunXRange<false>},
       {"xrevrange", -4, kRead, kOneKey, RunXRange<true>},
-      {"xread", -4, kRead | kBlocks, {}, RunXRead},
+      {"xread", -4, kRead | kBlocks | kResumable, {}, RunXRead},
   };
   return kRows;
 }

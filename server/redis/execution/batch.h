@@ -80,6 +80,7 @@ struct Batch {
   bool may_defer = true;
   bool is_long = false;                 // too long for the listener's thread
   bool has_large_values = false;        // too large for one log entry to load
+  bool cuts = false;                    // its one job has hit a limit
   std::vector<std::string> first_read;  // keys that it is known to need
   absl::string_view obstacle = "it could not be executed";  // for a timeout
 

@@ -15,6 +15,12 @@ constexpr size_t kMostPageReads = 3;
 // A job that computes for longer starts again on a pool's thread.
 constexpr absl::Duration kLongestListenerWork = absl::Milliseconds(200);
 
+// In an EXEC or a script, a later command may rely on the whole reply.
+static bool MayBeCut(const Job& job) {
+  return job.kind == Job::Kind::kCommand &&
+         AnyCall({&job, 1}, [](auto& call) { return call.is_resumable; });
+}
+
 void BatchAttempt::Run() {
   if (deadlines.HasPassed(*batch)) {
     return End(Outcome::Of(
@@ -39,6 +45,7 @@ void BatchAttempt::Evaluate() {
                      batch->may_defer && !has_script && !terms.has_receipts,
                      &options);
   pass_ = {backend, &options, backend->WallTime(), &*workspace_};
+  pass_.cuts = batch->cuts;
   pass_.max_reply_bytes = std::min(
       {options.max_command_bytes, terms.max_reply_bytes,
        batch->memory.exclusive ? SIZE_MAX : budget_.max_shared_bytes()});
@@ -95,7 +102,9 @@ void BatchAttempt::EvaluateOnPool(ScriptRunner& runner) {
 void BatchAttempt::OnEvaluated() {
   const size_t complete = evaluation_.replies.size();
   const std::vector<std::string>& missing = workspace_->missing();
-  const bool runs_alone = evaluation_.may_run_alone && complete > 0;
+  const bool cuts =
+      evaluation_.limit && !batch->cuts && MayBeCut(batch->jobs[complete]);
+  const bool runs_alone = (evaluation_.may_run_alone || cuts) && complete > 0;
   const bool lacks_pages = !missing.empty() && absl::c_all_of(missing, IsPage);
   const AfterPass next = NextAfterPass(
       {.blocks_listener = !on_pool_ && workspace_->is_late(),
@@ -135,7 +144,8 @@ void BatchAttempt::OnEvaluated() {
     case AfterPass::kWaitForMemory:
       return EndWithoutMemory(options.max_command_bytes);
     case AfterPass::kDropJob:  // the jobs before it run without its effects
-      if (!runs_alone) {
+      batch->cuts |= cuts && !runs_alone;
+      if (!runs_alone && !cuts) {
         Job& job = batch->jobs[complete];
         job.reply = std::move(evaluation_.abort);
         if (evaluation_.limit) {
@@ -213,9 +223,7 @@ void BatchAttempt::Commit() {
   };
   const bool deferred = workspace_->has_deferred();
   const size_t bytes = committer_.BytesInPieces(commit);
-  // A replay could not tell where a reader has stopped.
-  if (deferred && (bytes > 0 || pass_.has_cut))
-    return End({Outcome::Kind::kDeferredStepRejected});
+  if (deferred && bytes > 0) return End({Outcome::Kind::kDeferredStepRejected});
   if (bytes == 0)
     return committer_.Send(std::move(commit), deferred, std::move(done));
   if (!keys_.ReserveMemory(bytes))
@@ -305,6 +313,9 @@ void BatchAttempt::EndWithFailure(kv::Result failure) {
       Deadlines::OnBusyHolder(batch.get(), TakeTime())) {
     return End({Outcome::Kind::kHolderIsBusy});
   }
+  if (failure.code == kv::Code::kValueTooLarge && batch->count == 1 &&
+      MayBeCut(batch->jobs[0]) && !std::exchange(batch->cuts, true))
+    return End({Outcome::Kind::kDeferredStepRejected});
   End(Outcome::Of(std::move(failure), !Deadlines::KeepsHalf(*batch)));
 }
 

@@ -21,7 +21,7 @@ struct Outcome {
     kDeclined,         // its leader cannot run it
     kConflict,         // one of `keys` has changed, or another batch has it
     kReceiptRejected,  // the same, or an owner has given up its jobs
-    kDeferredStepRejected,  // by the stored value, or by the size of all
+    kDeferredStepRejected,  // by the stored value, or by a size
     kHolderIsBusy,          // a large transaction has a key
     kNeedsPool,             // it must reserve `keys` again, and use a pool
     kNoMemory,              // it needs `bytes`

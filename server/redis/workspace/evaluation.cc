@@ -111,7 +111,6 @@ std::optional<std::vector<std::string>> Replay(absl::Span<const Job> jobs,
   replies.reserve(jobs.size());
   pass->lookups = {};
   pass->limit_errors.clear();
-  pass->is_replay = true;
   for (const Job& job : jobs) {
     Reply reply(job.protocol,
                 std::min(max_bytes, pass->options->max_command_bytes));

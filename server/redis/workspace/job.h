@@ -71,7 +71,8 @@ struct Call {
   std::string reply;
   uint64_t seed = 0;  // the same for each pass
   bool needs_values = true;
-  bool adds = false;                 // it may store more than it removes
+  bool adds = false;  // it may store more than it removes
+  bool is_resumable = false;
   const Command* command = nullptr;  // its row, if it has one
   // These are set only outside MULTI and scripts.
   std::shared_ptr<Attempt> attempt;

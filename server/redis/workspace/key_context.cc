@@ -93,6 +93,9 @@ void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {
 
 // A pass with a lower limit on its reply must overflow, and then runs again.
 bool KeyContext::HasRoom(size_t reply_bytes) const {
+  const size_t written = keys().WrittenWithOpenCollections();
+  const bool is_lone = call_.removed || call_.attempt;
+  if (!pass_.cuts) return !is_lone || written <= keys().max_written_bytes();
   const EngineOptions& options = *pass_.options;
   const size_t most = std::max(reply_.limit(), options.max_command_bytes);
   const size_t most_read =
@@ -100,10 +103,9 @@ bool KeyContext::HasRoom(size_t reply_bytes) const {
   const size_t used = reply_.size() + reply_bytes;
   const size_t read =
       keys().read_bytes() + std::min(kReadAheadBytes, most_read / 2);
-  const bool is_full = used + kv::kMaxValueBytes + most / 64 > most ||
-                       read > most_read || keys().IsHalfSpent();
-  pass_.has_cut |= is_full;
-  return !is_full || pass_.is_replay;
+  return used + kv::kMaxValueBytes + most / 64 <= most && read <= most_read &&
+         written <= keys().max_written_bytes() / 2 &&
+         keys().busy() <= options.work_time() / 2;
 }
 
 bool KeyContext::Is(size_t n, absl::string_view word) const {

@@ -38,8 +38,7 @@ struct Pass {
   std::string unknown_command;  // the last that a script has called
   Lookups lookups;
   std::vector<std::string> limit_errors;  // that have not ended their job
-  bool has_cut = false;                   // a reader has run out of room
-  bool is_replay = false;                 // so no reader does
+  bool cuts = false;                      // see Batch
 };
 
 // SplitMix64.
@@ -98,9 +97,9 @@ class KeyContext {
   void ContinueRemoval(Arguments rest, uint64_t removed);
   uint64_t removed_before() const { return call_.removed.value_or(0); }
 
-  // For a reader, which is a command whose caller continues after the last
-  // element that it gets. Whether one more element is sure to fit into the
-  // limits, after `reply_bytes` that are not in reply() yet.
+  // Whether a resumable command may add one more element, after `reply_bytes`
+  // that are not in reply() yet. If the pass cuts, that is sure to fit into the
+  // limits. Otherwise only a lone command that is sure to fail stops.
   bool HasRoom(size_t reply_bytes) const;
 
   // These reply with the error if they return false.

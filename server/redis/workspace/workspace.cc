@@ -396,14 +396,14 @@ size_t Workspace::written_bytes() const {
          (last_written_ == nullptr ? 0 : BytesOfValue(last_written_->written));
 }
 
-bool Workspace::IsHalfSpent() const {
+size_t Workspace::WrittenWithOpenCollections() const {
   size_t bytes = written_bytes();
   for (const Item* const item : opened_) {
     const auto& all = item->second.collection;
     const size_t now = all != nullptr ? all->written_bytes() : 0;
     bytes += now - std::min(now, item->second.page_bytes);
   }
-  return bytes > max_bytes_ / 2 || busy_ > options_.work_time() / 2;
+  return bytes;
 }
 
 bool Workspace::ExceedsLimits() const {

@@ -96,8 +96,7 @@ class Workspace final : private kv::PageSource {
   bool CountWork(size_t bytes) override;
   // The pass has computed for too long, so it must end.
   bool is_late() const { return busy_ > max_busy_; }
-  // It has used half of its time, or of what it may write.
-  bool IsHalfSpent() const;
+  size_t WrittenWithOpenCollections() const;  // in bytes
   // Of the pages that it has used, and the most that missing ones can add.
   size_t read_bytes() const {
     return read_bytes_ + missing_pages_.size() * kv::kMaxValueBytes;

@@ -35,6 +35,14 @@ class LimitsTest : public ::testing::Test {
             absl::StrCat("HSET h ", n, "-7 ", large_)});
     }
   }
+  // Returns a read whose deliveries take much room to record.
+  std::string FillWithSmallEntries(size_t count) {
+    std::vector<std::string> lines = {"XGROUP CREATE s g 0 MKSTREAM"};
+    for (size_t n = 1; n <= count; ++n)
+      lines.push_back(absl::StrCat("XADD s ", n, "-7 f v"));
+    Call(lines);
+    return "XREADGROUP GROUP g " + std::string(1000, 'c') + " STREAMS s >";
+  }
   // The ids and fields of Fill() in a reply.
   static std::vector<std::string> IdsIn(const std::string& reply) {
     std::vector<std::string> ids = absl::StrSplit(reply, ' ');
@@ -76,8 +84,17 @@ TEST_F(LimitsTest, ReadersOfAStreamGetWhatFits) {
 
 TEST_F(LimitsTest, AReplyThatFitsIsWhole) {
   Fill();
-  EXPECT_EQ(IdsIn(Call({"XREADGROUP GROUP g c COUNT 35 STREAMS s >"})).size(),
-            35u);
+  for (const char* line :
+       {"XREAD COUNT 41 STREAMS s 0",
+        "XREADGROUP GROUP g c COUNT 41 STREAMS s >",
+        "XREADGROUP GROUP g c STREAMS s 0", "XAUTOCLAIM s g other 0 0"}) {
+    EXPECT_EQ(IdsIn(Call({line})).size(), 41u) << line;
+    EXPECT_EQ(
+        IdsIn(Call({"MULTI", absl::StrReplaceAll(line, {{">", "0"}}), "EXEC"}))
+            .size(),
+        41u)
+        << line;
+  }
 }
 
 TEST_F(LimitsTest, TheStreamsOfOneReadShareTheRoom) {
@@ -106,26 +123,60 @@ TEST_F(LimitsTest, ARepeatedStreamIsReadInTheOrderOfItsKeys) {
 }
 
 TEST_F(LimitsTest, AGroupDeliversOnlyWhatItCanRecord) {
-  constexpr size_t kEntries = 12'000;
-  std::vector<std::string> lines = {"XGROUP CREATE s g 0 MKSTREAM"};
-  for (size_t n = 1; n <= kEntries; ++n)
-    lines.push_back(absl::StrCat("XADD s ", n, "-7 f v"));
-  Call(lines);
-  ExpectProgress(
-      "XREADGROUP GROUP g " + std::string(1000, 'c') + " STREAMS s >",
-      kEntries);
+  ExpectProgress(FillWithSmallEntries(12'000), 12'000);
 }
 
-TEST_F(LimitsTest, AnExecReturnsTheEntriesThatItHasDelivered) {
+TEST_F(LimitsTest, AGroupDeliversAllThatItCanRecord) {
+  const std::string read = FillWithSmallEntries(6000);
+  EXPECT_EQ(IdsIn(Call({read})).size(), 6000u);
+}
+
+TEST_F(LimitsTest, AnExecOrScriptFailsInsteadOfCutting) {
   Fill();
-  backend_.Put("k", std::string(900'000, 'x'));
-  const size_t returned =
-      IdsIn(
-          Call({"MULTI", "GET k", "XREADGROUP GROUP g c STREAMS s >", "EXEC"}))
-          .size();
-  EXPECT_GT(returned, 0u);
-  EXPECT_THAT(Call({"XPENDING s g"}),
-              ::testing::StartsWith(absl::StrCat("*4 :", returned, " ")));
+  EXPECT_THAT(
+      Call({"MULTI", "XREAD STREAMS s 0", "DEL s", "EXEC"}).substr(0, 99),
+      ::testing::HasSubstr("the limit"));
+  EXPECT_THAT(
+      Call({"MULTI", "XREADGROUP GROUP g c STREAMS s >", "EXEC"}).substr(0, 99),
+      ::testing::HasSubstr("the limit"));
+  EXPECT_THAT(Call({"EVAL XREAD_STREAMS_s_0 0"}).substr(0, 99),
+              ::testing::HasSubstr("the limit"));
+  EXPECT_EQ(reported_, 3);
+  EXPECT_EQ(Call({"XLEN s"}), ":50");
+  EXPECT_THAT(Call({"XPENDING s g"}), ::testing::StartsWith("*4 :0 "));
+}
+
+TEST_F(LimitsTest, AnExecOrScriptRecordsAllDeliveriesOrNone) {
+  const std::string read = FillWithSmallEntries(12'000);
+  EXPECT_THAT(Call({"MULTI", read, "DEL s", "EXEC"}).substr(0, 199),
+              ::testing::HasSubstr("nothing was written"));
+  EXPECT_THAT(Call({"XPENDING s g"}), ::testing::StartsWith("*4 :0 "));
+  const std::string script = absl::StrReplaceAll(read, {{" ", "_"}});
+  EXPECT_THAT(Call({"EVAL " + script + " 0"}).substr(0, 199),
+              ::testing::HasSubstr("nothing was written"));
+}
+
+TEST_F(LimitsTest, APipelineCutsOnlyTheReplyThatDoesNotFit) {
+  Fill();
+  client_->Send({"INCR n", "EVAL INCR_n 0", "XREAD STREAMS s 0",
+                 "XREAD COUNT 41 STREAMS s 0", "INCR n"});
+  backend_.RunUntilIdle();
+  const Replies replies = client_->Take();
+  ASSERT_EQ(replies.size(), 5u);
+  EXPECT_THAT(IdsIn(replies[2]), ::testing::Contains("1-7"));
+  EXPECT_EQ(IdsIn(replies[3]).size(), 41u);
+  EXPECT_EQ(replies[4], ":3");
+  EXPECT_EQ(reported_, 0);
+}
+
+TEST_F(LimitsTest, ABlockedReaderGetsWhatFits) {
+  Fill();
+  const auto reader = server_.Connect();
+  reader->Send({"XREAD BLOCK 0 STREAMS t 0"});
+  backend_.RunUntilIdle();
+  Call({"RENAME s t"});
+  EXPECT_THAT(IdsIn(reader->Take().at(0)), ::testing::Contains("1-7"));
+  EXPECT_EQ(reported_, 0);
 }
 
 TEST_F(LimitsTest, ACursorContinuesAfterWhatFits) {
