@@ -134,15 +134,29 @@ class Chart(unittest.TestCase):
             text = self.output(helm("", f"--kube-version={version}", chart=copy))
             self.assertEqual("does not pause" not in text, pauses, version)
 
-    def released_settings(self, release: str) -> str:
-        result = run("git", "-C", ROOT, "show", f"{RELEASES[release]}:config/kv739d.yaml")
+    def released(self, release: str, file: str = "kv739d.yaml") -> str:
+        result = run("git", "-C", ROOT, "show", f"{RELEASES[release]}:config/{file}")
         if result.returncode:
             self.skipTest("this checkout lacks the history")
         return result.stdout
 
+    def test_the_values_of_each_release_can_be_reused(self) -> None:
+        # `helm upgrade --reuse-values` replaces the chart's defaults with the installed ones.
+        copy = Path(shutil.copytree(CHART, self.home / "chart"))
+        for release in RELEASES:
+            (copy / "values.yaml").write_text(self.released(release, "helm/kv739/values.yaml"))
+            for values in ("", "restore.claim=c", "encryption.secret=s,encryption.key=k",
+                           "standby.url=s3://a/b,standby.args={--s3-endpoint=http://s3}",
+                           "groupSize=3", "monitoring.serviceMonitor=true,monitoring.alerts=true"):
+                with self.subTest(release=release, values=values):
+                    # A value that is missing has its default. Only 0.6.0 turns Sentinel on.
+                    options = (values, "--is-upgrade", "--set=settings.redis.sentinel=true")
+                    self.assertEqual(self.output(helm(*options, chart=copy)),
+                                     self.output(helm(*options)))
+
     def test_old_pods_get_only_settings_that_they_know(self) -> None:
         settings = self.render("")["ConfigMap"]["data"]["kv739d.yaml"]
-        self.assertEqual(names(settings) - names(self.released_settings("0.4.0")), set())
+        self.assertEqual(names(settings) - names(self.released("0.4.0")), set())
 
     def test_each_image_gets_the_default_settings_that_it_knows(self) -> None:
         objects = self.render("")
@@ -157,15 +171,17 @@ class Chart(unittest.TestCase):
         command = [re.sub("/tmp|/etc/kv739/settings", str(self.home), word)
                    for word in server["command"] + server["args"]]
         for release in RELEASES:
-            known = self.released_settings(release)
+            known = self.released(release)
             (self.home / "known").write_text(known)
             given = self.output(run("env", f"PATH={self.home}:{os.environ['PATH']}", *command))
             self.assertEqual(names(given), names(settings) & names(known), release)
 
-    def test_helm_does_not_wait_for_a_restore(self) -> None:
+    def test_helm_waits_for_a_restore_only_on_request(self) -> None:
         text = self.output(helm("restore.claim=c"))
         self.assertIn("kind: Job", text)
         self.assertNotIn("helm.sh/hook", text)
+        job = self.render("restore.claim=c,restore.wait=true")["Job"]
+        self.assertEqual(job["metadata"]["annotations"], {"helm.sh/hook": "post-install"})
         self.assertNotIn("kind: Job", self.output(helm("restore.claim=c", "--is-upgrade")))
 
     def test_a_standby_awaits_its_keys_and_idles_after_its_promotion(self) -> None:

@@ -91,6 +91,8 @@ restore:
   args: []
   # Like backup.secret.
   secret: ""
+  # Whether `helm install` waits for the Job. Give it a --timeout that is long enough.
+  wait: false
 
 # With url, the release is a standby: it runs `kv739 standby follow`, and no backup of its own.
 # Remove these values after a promotion.

@@ -41,7 +41,7 @@ containers:
       - --data=/var/lib/kv739/data
       - --settings=/etc/kv739/settings/kv739d.yaml
       - --cluster=/etc/kv739/settings/cluster.conf
-      {{- if or .Values.restore.url .Values.restore.claim .Values.standby.url }}
+      {{- if or .Values.restore.url .Values.restore.claim (.Values.standby).url }}
       - --await-restore
       {{- end }}
     env:

@@ -1,4 +1,4 @@
-{{- if and .Values.backup.enabled (not .Values.standby.url) }}
+{{- if and .Values.backup.enabled (not (.Values.standby).url) }}
 {{- $name := print (include "kv739.name" .) "-backup" -}}
 apiVersion: apps/v1
 kind: Deployment

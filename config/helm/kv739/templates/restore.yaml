@@ -16,11 +16,11 @@
 {{- if and $from .Release.IsInstall -}}
 {{- $pod := merge (dict "root" . "command" (list "kv739" "restore")) .Values.restore -}}
 {{- /*
-The Job is no hook, because Helm would wait for it and time out. So a rollback to this revision
-creates it again, after a hook that tells it to do nothing. `helm template` has no rollback, and
-its output must not have that hook. For it, lookup returns nothing, not even an empty list.
+Without restore.wait the Job is no hook, because Helm would wait for it and time out. So a rollback
+to this revision creates it again, after a hook that tells it to do nothing. `helm template` has no
+rollback, and its output must not have that hook. For it, lookup returns nothing, not even an empty list.
 */ -}}
-{{- if lookup "batch/v1" "Job" .Release.Namespace "" -}}
+{{- if and (not .Values.restore.wait) (lookup "batch/v1" "Job" .Release.Namespace "") -}}
 {{- /* Helm never deletes the hook, so a later installation needs another name. */ -}}
 {{- $_ := set $pod "variables" (print $name "-rollback-" (randAlphaNum 8 | lower)) -}}
 {{- $_ = set $pod "command" (list "sh" "-c" `test "$SKIP" || exec kv739 restore "$@"; echo "$SKIP"` "sh") -}}
@@ -42,6 +42,10 @@ metadata:
   name: {{ $name }}-restore
   labels:
     app.kubernetes.io/name: {{ $name }}-restore
+  {{- if .Values.restore.wait }}
+  annotations:
+    helm.sh/hook: post-install
+  {{- end }}
 spec:
   # An attempt fails if the servers have not started yet. The next one continues the work.
   backoffLimit: 10

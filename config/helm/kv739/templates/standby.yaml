@@ -1,7 +1,7 @@
-{{- if and (not .Values.standby.url) (or .Values.standby.args .Values.standby.secret) }}
+{{- if and (not (.Values.standby).url) (or (.Values.standby).args (.Values.standby).secret) }}
 {{- fail "standby.args and standby.secret need a backup: set standby.url, or remove them" }}
 {{- end }}
-{{- if .Values.standby.url }}
+{{- if (.Values.standby).url }}
 {{- if or .Values.restore.url .Values.restore.claim }}
 {{- fail "a standby copies its backup itself: remove the restore values" }}
 {{- end }}
