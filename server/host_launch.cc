@@ -226,8 +226,11 @@ absl::StatusOr<SupervisorConfig> HostSupervisor(
   }
   config.socket = kv::SupervisorSocketPath(
       kv::InitialClusterMap(*found.cluster).cluster_id);
+  config.awaits_join = !SuperviseValue().empty();
   config.stays =
-      line.action == CommandLine::Action::kRunSupervisor || IsSuperviseOn();
+      IsSuperviseOn() ||
+      (line.action == CommandLine::Action::kRunSupervisor &&
+       !std::ranges::all_of(config.servers, &SupervisedServer::left));
   return config;
 }
 

@@ -17,7 +17,8 @@
 namespace kv739::server {
 
 // With the value 1, even one server runs under a supervisor, which stays when
-// its last server is stopped through the API.
+// its last server is stopped through the API. With any value, such as the
+// packaged service's "auto", servers that are no members wait to be added.
 inline constexpr char kSuperviseVariable[] = "KV739_SUPERVISE";
 // Its value when a server has restarted itself only to wait for `member add`.
 inline constexpr char kSuperviseToJoin[] = "to-join";

@@ -244,15 +244,12 @@ int RunNode(const CommandLine& line, const Configuration& found,
     LogInfo(EventType::kServer, "server stopped gracefully during startup");
     return ExitCodeOf(started.status());
   }
-  if (started.status().GetPayload(kNoMemberPayload)) {
-    if (TellSupervisor(kv::SupervisorRequest::Verb::kOutside, *found.self)) {
-      LogInfo(EventType::kServer, started.status().message());
-      return ExitCodeOf(started.status());
-    }
-    if (line.listen == kListenAuto && !line.cluster.empty()) {
-      ::setenv(kSuperviseVariable, kSuperviseToJoin, 1);
-      StartAfresh(started.status());
-    }
+  if (started.status().GetPayload(kNoMemberPayload) &&
+      !TellSupervisor(kv::SupervisorRequest::Verb::kOutside, *found.self) &&
+      line.listen == kListenAuto && !line.cluster.empty() &&
+      !absl::NullSafeStringView(std::getenv(kSuperviseVariable)).empty()) {
+    ::setenv(kSuperviseVariable, kSuperviseToJoin, 1);
+    StartAfresh(started.status());
   }
   if (!started.ok()) {
     LogError(EventType::kServer, "Cannot start: ", started.status().message());

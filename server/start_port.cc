@@ -17,6 +17,7 @@
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
+#include "server/os/local_address.h"
 #include "server/rpc/admin_service.h"
 #include "server/rpc/grpc_status.h"
 #include "server/supervisor.h"
@@ -65,13 +66,16 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
                              /*kernel_tls=*/false, {});
     if (!access.ok()) return access.status();
     access_ = *std::move(access);
-    const auto bind =
-        ChooseBindAddress(settings.bind, server_, KnownServers(*found, data_));
+    const std::vector<kv::Address> known = KnownServers(*found, data_);
+    const uint16_t port = kv::StartPortOf(server_).port;
+    for (const kv::Address& s : known) {  // A server's port is no start port.
+      if (s.port == port && IsLocalHost(s.host)) return absl::OkStatus();
+    }
+    const auto bind = ChooseBindAddress(settings.bind, server_, known);
     if (!bind.ok()) return bind.status();
-    auto listener =
-        StartWaitingServer(absl::StrCat(bind->substr(0, bind->rfind(':')), ":",
-                                        kv::StartPortOf(server_).port),
-                           {}, 0, access_, this);
+    auto listener = StartWaitingServer(
+        absl::StrCat(bind->substr(0, bind->rfind(':')), ":", port), {}, 0,
+        access_, this);
     if (!listener.ok()) return listener.status();
     listener_ = *std::move(listener);
     monitor_.emplace(access_, std::make_shared<ReloadTrigger>());

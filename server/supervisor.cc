@@ -75,18 +75,14 @@ std::vector<char*> EnvironmentOfServers() {
   ::_exit(kExitCannotRun);
 }
 
-absl::Status CheckEmpty(const std::string& path) {
-  const auto obstacle = DataDirectory::FirstObstacle(path);
-  if (!obstacle.ok()) return obstacle.status();
-  if (obstacle->empty()) return absl::OkStatus();
-  return absl::AlreadyExistsError(
-      absl::StrCat("the data directory ", path, " is not empty (it contains '",
-                   *obstacle, "'); a new server needs an empty directory"));
-}
-
 absl::Status PrepareNewServer(const SupervisedServer& server, bool replace) {
-  absl::Status empty = CheckEmpty(server.data);
-  if (!replace || !absl::IsAlreadyExists(empty)) return empty;
+  const auto obstacle = DataDirectory::FirstObstacle(server.data);
+  if (!obstacle.ok() || obstacle->empty()) return obstacle.status();
+  if (!replace) {
+    return absl::AlreadyExistsError(absl::StrCat(
+        "the data directory ", server.data, " is not empty (it contains '",
+        *obstacle, "'); a new server needs an empty directory"));
+  }
   const absl::StatusOr<std::string> renamed = RenameOldDirectory(server.data);
   if (!renamed.ok()) return renamed.status();
   LogWarn(EventType::kServer, "Renamed the data directory of ", server.address,
@@ -135,6 +131,7 @@ class Supervisor {
   }
 
  private:
+  using Verb = kv::SupervisorRequest::Verb;
   struct Child {
     SupervisedServer server;
     pid_t pid = 0;  // 0: not running
@@ -146,6 +143,8 @@ class Supervisor {
     bool told = false;    // it has said why it exits
     bool needs_port = false;
     std::unique_ptr<StartPort> port = nullptr;
+    kv::Address address =
+        kv::Address::Parse(server.address).value_or(kv::Address());
   };
 
   bool Waiting() const {
@@ -191,6 +190,13 @@ class Supervisor {
     ::unsetenv(kv::kSupervisorVariable);
     if (config_.socket.empty()) return true;
     auto socket = SupervisorSocket::Listen(config_.socket);
+    // An idle supervisor gives way, and keeps agreeing to that until it exits.
+    for (bool idle = true; idle && absl::IsAlreadyExists(socket.status());) {
+      const kv::SupervisorRequest yield = {Verb::kYield, children_[0].address};
+      idle = kv::AskSupervisorAt(config_.socket, yield).ok();
+      ::usleep(kRetryPortMs * 1000);
+      socket = SupervisorSocket::Listen(config_.socket);
+    }
     if (socket.ok()) {
       socket_ = *std::move(socket);
       ::setenv(kv::kSupervisorVariable, config_.socket.c_str(), 1);
@@ -299,13 +305,9 @@ class Supervisor {
     auto request = kv::ParseRequest(line);
     if (!request.ok()) return kv::FormatAnswer({}, request.status());
     std::vector<kv::Address> known;
-    for (const Child& child : children_) {
-      known.push_back(
-          kv::Address::Parse(child.server.address).value_or(kv::Address()));
-    }
+    for (const Child& child : children_) known.push_back(child.address);
     request->server =
         kv::FindSpelling(request->server, known).value_or(request->server);
-    using Verb = kv::SupervisorRequest::Verb;
     if (request->verb == Verb::kStart) {
       return kv::FormatAnswer(*request, StartAsked(*request));
     }
@@ -313,10 +315,17 @@ class Supervisor {
     if (request->verb == Verb::kPeers) {
       return kv::FormatAnswer(*request, PeersOf(name));
     }
-    if (Child* child = Find(name); child && request->verb != Verb::kStatus) {
+    Child* child = Find(name);
+    if (request->verb == Verb::kYield) {
+      if (absl::c_any_of(children_, [](auto& c) { return c.pid && !c.told; })) {
+        return kv::FormatAnswer({}, absl::AlreadyExistsError("servers run"));
+      }
+      OnStopSignal(SIGTERM);
+    } else if (child != nullptr && request->verb != Verb::kStatus) {
       // The caller may ask for the start before the process has ended.
       child->told = child->needs_port = true;
-      child->waits = config_.stays || request->verb == Verb::kOutside;
+      child->waits = config_.stays ||
+                     (config_.awaits_join && request->verb == Verb::kOutside);
     }
     return kv::FormatAnswer(*request, StateOf(name));
   }
@@ -369,15 +378,20 @@ class Supervisor {
       return absl::AlreadyExistsError(absl::StrCat(
           "server ", name, " is already running as process ", child->pid));
     }
-    if (child == nullptr) {
-      auto added = MakeAdded(request);
-      if (!added.ok()) return added.status();
-      if (absl::Status s = CheckAdded(request, *added); !s.ok()) return s;
-      children_.push_back({*std::move(added)});
-      child = &children_.back();
-    } else if (request.is_new) {
-      absl::Status prepared = PrepareNewServer(child->server, request.replace);
+    const auto server = child != nullptr ? child->server : MakeAdded(request);
+    if (!server.ok()) return server.status();
+    std::error_code error;
+    if (request.is_new) {
+      absl::Status prepared = PrepareNewServer(*server, request.replace);
       if (!prepared.ok()) return prepared;
+    } else if (!child && !std::filesystem::is_directory(server->data, error)) {
+      return absl::NotFoundError(absl::StrCat(
+          "server ", server->address, " is not in the cluster file and has no ",
+          "data directory ", server->data, "; start it as a new server"));
+    }
+    if (child == nullptr) child = &children_.emplace_back(Child{*server});
+    for (Child& c : children_) {  // A server's port wins over a start port.
+      if (kv::StartPortOf(c.address) == request.server) c.port = nullptr;
     }
     if (absl::Status s = Start(child, request); !s.ok()) return s;
     return StateOf(name);
@@ -400,18 +414,6 @@ class Supervisor {
                        children_.size(), " servers"));
     }
     return config_.make(request.server);
-  }
-
-  absl::Status CheckAdded(const kv::SupervisorRequest& request,
-                          const SupervisedServer& server) {
-    if (request.is_new) return PrepareNewServer(server, request.replace);
-    std::error_code error;
-    if (!std::filesystem::is_directory(server.data, error)) {
-      return absl::NotFoundError(absl::StrCat(
-          "server ", server.address, " is not in the cluster file and has no ",
-          "data directory ", server.data, "; start it as a new server"));
-    }
-    return absl::OkStatus();
   }
 
   // ---- signals ----

@@ -60,6 +60,7 @@ struct SupervisorConfig {
   bool kill_with_supervisor = false;
   // It outlives its last server if one was stopped through the API.
   bool stays = false;
+  bool awaits_join = false;  // and if one has found that it is no member
   // For the start ports; empty: there are none.
   StartPort::ReadConfiguration read = {};
 };
@@ -67,7 +68,7 @@ struct SupervisorConfig {
 // Runs them until all have ended and none waits for a start. Exit code: 0 when
 // they were asked to stop and those still running did so in order; 130 when a
 // second Ctrl-C killed them; without a signal the code that all of them ended
-// with last, or 1 when they differ; 3 when another supervisor runs them.
+// with last, or 1 when they differ; 3 when another supervisor is not idle.
 int RunSupervisor(SupervisorConfig config);
 
 // "stopped in order", "data directory in use or damaged", ...

@@ -421,10 +421,9 @@ int StartServer(Client* client, const std::string& server, bool is_new,
   const std::string name = address->ToString();
   const kv::NodeInfo* node = servers.map().FindNode(*address);
   // While the cluster is down, only its supervisor may know an added member.
-  if (answered && !is_new && node == nullptr &&
-      file_map.FindNode(*address) == nullptr) {
-    return UnknownServer(server, servers.map(), message);
-  }
+  const bool unknown =
+      !is_new && node == nullptr && file_map.FindNode(*address) == nullptr;
+  if (unknown && answered) return UnknownServer(server, servers.map(), message);
   if (is_new && !answered) {
     *message = "cannot join: no server of the cluster can be reached";
     return KV739_E_UNAVAILABLE;
@@ -459,7 +458,9 @@ int StartServer(Client* client, const std::string& server, bool is_new,
             ? start.runs() && waited < kEndingTimeout &&
                   (!is_new || std::exchange(had_process, start.HasProcess()))
             : code == KV739_E_REFUSED && waited < kStartPortTimeout;
-    if (!retries || !servers.Pause()) return code;
+    if (retries && servers.Pause()) continue;
+    if (!unknown || code != KV739_E_REFUSED || start.runs()) return code;
+    return UnknownServer(server, servers.map(), message);
   }
   std::string waiting = "is not responding yet";
   while (!start.CaughtUp(&waiting)) {

@@ -30,8 +30,8 @@ constexpr absl::StatusCode kCodeWords[] = {
     absl::StatusCode::kInternal};
 
 // By SupervisorRequest::Verb.
-constexpr absl::string_view kVerbWords[] = {"start", "status", "peers",
-                                            "stopping", "outside"};
+constexpr absl::string_view kVerbWords[] = {"start",    "status",  "peers",
+                                            "stopping", "outside", "yield"};
 
 // Words of people in one line.
 std::string OneLine(absl::string_view text) {

@@ -7,6 +7,7 @@
 //   peers ADDRESS                  ->  peers LIST, some others that run
 //   stopping ADDRESS               ->  as status; it is stopped through the API
 //   outside ADDRESS                ->  as status; it exits as it is no member
+//   yield ADDRESS                  ->  as status; the supervisor stops if idle
 //   anything                       ->  error CODE TEXT
 //
 // CODE of `ended` is the exit code, or 128 + the signal; that of `error` is the
@@ -53,7 +54,7 @@ inline Address StartPortOf(Address server) {
 }
 
 struct SupervisorRequest {
-  enum class Verb : uint8_t { kStart, kStatus, kPeers, kStopping, kOutside };
+  enum class Verb { kStart, kStatus, kPeers, kStopping, kOutside, kYield };
   Verb verb = Verb::kStatus;
   Address server;
   bool is_new = false;  // kStart: on an empty data directory, to join

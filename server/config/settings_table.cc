@@ -107,7 +107,7 @@ std::vector<Setting> MakeTable() {
     {"membership", "retire_after_s", Number(&S::retire_after_s, Unit::kSeconds, 0, 2'592'000),
      "How long a removed group keeps running after its last slot has moved, so\n"
      "that clients can still learn the outcome of their last writes. While\n"
-     "servers are being removed, it is at most 30 seconds."},
+     "servers are being removed, the default is shortened to 30 seconds."},
     {"membership", "move_bytes_per_second", Number(&S::move_bytes_per_second, Unit::kBytes, 64 * kKiB, 16 * kGiB),
      "Maximum rate at which a group copies keys and values during a slot\n"
      "migration. Writes that arrive during the migration do not count."},

@@ -78,6 +78,8 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.mover.bytes_per_second = settings.move_bytes_per_second;
   options.planner.calm_ticks = ticks(settings.calm_s);
   options.planner.retire_ticks = ticks(settings.retire_after_s);
+  options.planner.retire_is_default =
+      settings.retire_after_s == Settings().retire_after_s;
   options.planner.hold_ticks = ticks(600);
   options.planner.lost_ticks = ticks(30);
   options.planner.remove_lost_groups = settings.replace_after_s != 0;

@@ -265,8 +265,9 @@ ClusterPlanner::Change ClusterPlanner::Close(const View& view) {
   // Clients may still ask a group what became of their last writes. While a
   // removal waits, they get as long as they would for a group that is down.
   const uint64_t stay =
-      std::ranges::count(map.nodes, kv::NodeState::kLeaving,
-                         &kv::NodeInfo::state) > 0
+      options_.retire_is_default &&
+              std::ranges::count(map.nodes, kv::NodeState::kLeaving,
+                                 &kv::NodeInfo::state) > 0
           ? std::min(options_.retire_ticks, options_.lost_ticks)
           : options_.retire_ticks;
   for (const kv::GroupInfo& group : map.groups) {

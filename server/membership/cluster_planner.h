@@ -76,6 +76,7 @@ namespace kv739::server {
 struct PlannerOptions {
   uint64_t calm_ticks = 3000;
   uint64_t retire_ticks = 30'000;
+  bool retire_is_default = true;  // only then does a removal shorten it
   uint64_t hold_ticks = 30'000;
   uint64_t lost_ticks = 1500;
   uint64_t give_up_ticks = 15'000;

@@ -142,6 +142,11 @@ add_test(NAME groups_of_three
 set_tests_properties(groups_of_three PROPERTIES LABELS integration TIMEOUT 400
   ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
+add_test(NAME supervisor_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/supervisor.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(supervisor_test PROPERTIES LABELS integration TIMEOUT 400
+  SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+
 # The acceptance test, and the rules of starting servers on separate hosts.
 function(kv739_hosts_test name labels timeout case)
   add_test(NAME separate_hosts${name}

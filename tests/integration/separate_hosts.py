@@ -328,6 +328,27 @@ class Rules(HostsCase):
         site.kv739("server", "stop", "db4:50051")
         self.assertEqual(db4.service.wait(fixture.TIMEOUT_S), 0)
 
+    def test_only_a_supervisor_or_the_service_waits_to_be_added(self) -> None:
+        site = self.site
+        self.start_cluster(self.set_up_all(self.SERVERS))
+        db4 = site.hosts["db4"]
+        db4.run(recipe())
+
+        def kv739d(arguments: str) -> fixture.Process:
+            return site.spawn(db4.command(f"exec kv739d --settings {SETTINGS} {arguments}"))
+        for ports in ((50051, 50052), (50051,)):
+            db4.write(CLUSTER_FILE, "\n".join(
+                ["hash_tags=on", *self.SERVERS, *(f"db4:{port}" for port in ports)]))
+            process = kv739d(f"--cluster {CLUSTER_FILE} --listen auto --data auto{len(ports)}")
+            self.assertEqual(process.says("is not a member").wait(fixture.TIMEOUT_S), 2)
+        first = kv739d(f"-c {CLUSTER_FILE} --data-root root").says("it waits for")
+        site.kv739("member", "add", "db4:50051")
+        site.kv739("member", "remove", "db4:50051")
+        first.says("shut down gracefully")
+        # A host whose servers have all left is no new host.
+        second = kv739d(f"-c {CLUSTER_FILE} --data-root root").says("has left the cluster")
+        self.assertEqual((first.wait(fixture.TIMEOUT_S), second.wait(fixture.TIMEOUT_S)), (0, 2))
+
     def test_added_servers_survive_a_restart_and_a_new_file(self) -> None:
         site = self.site
         hosts = self.set_up_all(self.SERVERS)

@@ -166,6 +166,15 @@ TEST_F(ConfigurationTest, OnePortOfTheFileDoesForCallsAndServers) {
       HasSubstr("c.yaml:2:1: port 1 has a different host here than in "));
 }
 
+TEST_F(ConfigurationTest, ThePlannerKnowsWhetherItsRetireTimeWasChosen) {
+  Settings settings;
+  EXPECT_TRUE(
+      MakeHostOptions(settings, raft::NodeId(1)).planner.retire_is_default);
+  settings.retire_after_s = 3600;
+  EXPECT_FALSE(
+      MakeHostOptions(settings, raft::NodeId(1)).planner.retire_is_default);
+}
+
 TEST_F(ConfigurationTest, ANewClusterMayAwaitARestore) {
   const auto found = Load(
       {"--id", "1", "--peers", kPeersOfThree, "--await-restore", "--settings",

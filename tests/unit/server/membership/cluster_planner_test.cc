@@ -296,16 +296,21 @@ TEST(ClusterPlannerTest, ADrainedGroupIsClosedAndItsServersStayFree) {
   EXPECT_FALSE(world.Wait(3 * kCalm)) << "no new group of them";
 }
 
-TEST(ClusterPlannerTest, ARemovalDoesNotWaitLongForADrainedGroup) {
-  PlannerWorld world(10);
-  const NodeId leaving = world.map.groups[1].target[0];
-  ASSERT_TRUE(world.Do(kv::RemoveNode{leaving, {}, {GroupId(1)}}).ok());
-  while (world.Held(1) > 0) {
-    ASSERT_NE(As<kv::StartMove>(world.Wait(2 * kCalm)), nullptr);
-    world.EndMoves();
+TEST(ClusterPlannerTest, ARemovalShortensOnlyTheDefaultWaitOfADrainedGroup) {
+  for (const bool is_default : {true, false}) {
+    PlannerOptions options = SmallOptions();
+    options.retire_is_default = is_default;
+    PlannerWorld world(10, options);
+    const NodeId leaving = world.map.groups[1].target[0];
+    ASSERT_TRUE(world.Do(kv::RemoveNode{leaving, {}, {GroupId(1)}}).ok());
+    while (world.Held(1) > 0) {
+      ASSERT_NE(As<kv::StartMove>(world.Wait(2 * kCalm)), nullptr);
+      world.EndMoves();
+    }
+    EXPECT_FALSE(world.Wait((is_default ? kLost : kRetire) - 1))
+        << "clients may still retry";
+    EXPECT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
   }
-  EXPECT_FALSE(world.Wait(kLost - 1)) << "clients may still retry";
-  EXPECT_NE(As<kv::CloseGroup>(world.Wait(3)), nullptr);
 }
 
 TEST(ClusterPlannerTest, HostsAreSpreadAtOnceOnlyAfterTheFirstStart) {
