@@ -1,7 +1,5 @@
 #include "kv/joined_hash.h"
 
-#include <utility>
-
 #include "absl/container/node_hash_map.h"
 #include "kv/collection/members.h"
 #include "kv/format/records.h"

@@ -1,7 +1,6 @@
 #include "kv/most_bytes.h"
 
 #include <algorithm>
-#include <optional>
 #include <variant>
 
 #include "kv/format/control.h"

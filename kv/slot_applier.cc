@@ -1,6 +1,5 @@
 #include "kv/slot_applier.h"
 
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>

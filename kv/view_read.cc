@@ -1,7 +1,6 @@
 #include "kv/view_read.h"
 
 #include <string>
-#include <utility>
 
 #include "kv/format/records.h"
 #include "kv/joined_hash.h"

@@ -1,6 +1,5 @@
 // The views of lib739kv.h.
 #include <memory>
-#include <utility>
 
 #include "client/api/errors.h"
 #include "client/api/handle.h"

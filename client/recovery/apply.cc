@@ -1,7 +1,6 @@
 #include "client/recovery/apply.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 #include "absl/algorithm/container.h"

@@ -1,6 +1,5 @@
 #include "client/recovery/plan.h"
 
-#include <algorithm>
 #include <map>
 #include <optional>
 #include <set>

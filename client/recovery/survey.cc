@@ -1,6 +1,5 @@
 #include "client/recovery/survey.h"
 
-#include <optional>
 #include <set>
 #include <tuple>
 #include <utility>

@@ -1,7 +1,5 @@
 #include "kv/directory/placement_change.h"
 
-#include <algorithm>
-
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 

@@ -1,6 +1,5 @@
 #include "kv/index/key_index.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/strip.h"

@@ -4,7 +4,6 @@
 #include <openssl/evp.h>
 #include <openssl/ssl.h>
 
-#include <algorithm>
 #include <chrono>
 #include <ctime>
 #include <deque>

@@ -1,7 +1,5 @@
 #include "kv/request/feed.h"
 
-#include <algorithm>
-
 #include "absl/algorithm/container.h"
 #include "kv/base/layout.h"
 

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <iterator>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 

@@ -1,7 +1,5 @@
 #include "server/membership/learner_watch.h"
 
-#include <algorithm>
-
 #include "raft/planted.h"
 
 namespace kv739::server {

@@ -1,6 +1,5 @@
 #include "server/membership/neighbors.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/algorithm/container.h"

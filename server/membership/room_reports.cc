@@ -1,7 +1,6 @@
 #include "server/membership/room_reports.h"
 
 #include <algorithm>
-#include <limits>
 #include <optional>
 #include <utility>
 

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/str_cat.h"
 #include "kv/joined_hash.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"

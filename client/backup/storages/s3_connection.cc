@@ -3,7 +3,6 @@
 #include <curl/curl.h>
 
 #include <chrono>
-#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"

@@ -1,6 +1,5 @@
 #include "client/command/cluster/server.h"
 
-#include "absl/strings/str_cat.h"
 #include "client/admin/report/status_json.h"
 #include "client/command/cluster/survey.h"
 #include "client/command/commands.h"

@@ -1,5 +1,4 @@
 // top: the busiest groups, slots and keys.
-#include <algorithm>
 #include <string>
 
 #include "absl/strings/str_cat.h"

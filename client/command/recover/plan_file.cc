@@ -1,6 +1,5 @@
 #include "client/command/recover/plan_file.h"
 
-#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <nlohmann/json.hpp>

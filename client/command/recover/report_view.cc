@@ -1,7 +1,5 @@
 #include "client/command/recover/report_view.h"
 
-#include <vector>
-
 #include "absl/strings/str_cat.h"
 #include "client/command/base/admin_names.h"
 #include "client/command/recover/words.h"

@@ -1,7 +1,6 @@
 // Commands on keys of any type, and those without keys that scripts may call.
 #include <optional>
 #include <string>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "server/redis/commands/command.h"

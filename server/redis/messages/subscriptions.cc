@@ -1,7 +1,5 @@
 #include "server/redis/messages/subscriptions.h"
 
-#include <utility>
-
 #include "absl/strings/str_cat.h"
 
 namespace kv739::redis {

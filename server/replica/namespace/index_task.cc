@@ -4,7 +4,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "kv/index/index_search.h"
 #include "server/replica/background_scan.h"

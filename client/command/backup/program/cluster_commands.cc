@@ -4,7 +4,6 @@
 #include <array>
 #include <climits>
 #include <string>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"

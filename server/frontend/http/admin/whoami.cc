@@ -1,7 +1,6 @@
 #include "server/frontend/http/admin/whoami.h"
 
 #include <string>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"

@@ -132,6 +132,24 @@ TEST_F(ViewHostTest, EveryReplicaShowsTheInstantAfterWritesAndMoves) {
   }
 }
 
+TEST_F(ViewHostTest, ASortedRangeIgnoresALaterTouch) {
+  Start(1);
+  ASSERT_TRUE(hosts_->Change(kv::AddNamespace{{"s", "s/", true}}).ok());
+  hosts_->Tick(30);
+  Write("s/a", "v", 60'000);
+  const uint64_t view = Open();
+  kv::Request persist{{kv::Action::kTouch, "s/a"}};  // keeps the version
+  persist.options.Set(kv::Option::kPersist);
+  ASSERT_TRUE(Do(Leader(), persist).ok());
+  kv::Request range = kv::RangeRequest({.from = "s/", .to = "s0"});
+  range.to_group = true;
+  const kv::Result result = Read(Leader(), view, raft::GroupId(0), range);
+  ASSERT_TRUE(result.ok()) << result.message;
+  ASSERT_EQ(result.page->method, kv::RangeMethod::kIndex);
+  ASSERT_EQ(result.page->entries.size(), 1u);
+  EXPECT_GT(result.page->entries[0].ttl_ms, 50'000u);
+}
+
 TEST_F(ViewHostTest, AReplicaThatCatchesUpGetsTheSameInstant) {
   Start(1);
   const int late = (Leader() + 1) % 5;
