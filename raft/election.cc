@@ -56,6 +56,10 @@ void Core::PeerGone(NodeId peer) {
   if (auto* leader = std::get_if<Leader>(&role_)) {
     if (Progress* known = leader->Find(peer)) known->Left();
   }
+  // A leader that has resigned may now be the only one that can win.
+  if (election_timeout_ >= 2 * options_.election_timeout_ticks &&
+      configuration().IsVoter(peer))
+    ResetElectionTimer();
   auto* follower = std::get_if<Follower>(&role_);
   if (follower == nullptr || follower->leader != peer || !peer) return;
   if (LeasesKept() && !KV739_PLANTED(R4_promise_ends_with_the_connection)) {
@@ -213,6 +217,10 @@ void Core::BecomeFollower(Term term, NodeId leader, RoleReason reason,
   }
   quiet_ = false;
   ResetElectionTimer();
+  // After Resign() it campaigns last. Otherwise its requests for votes would
+  // arrive right behind its queued entries, and it would win again.
+  if (reason == RoleReason::kUnfit && fit_)
+    election_timeout_ += 60 * options_.ticks_per_second;
 }
 
 void Core::BecomeLeader() {

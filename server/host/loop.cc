@@ -374,8 +374,10 @@ void Loop::BalanceLeaders(Turn& turn) {
     groups.push_back(replica->BalanceView());
     absl::c_copy_if(groups.back().voters,
                     std::back_inserter(groups.back().preferred), preferred);
-    std::erase_if(groups.back().able, [this](raft::NodeId peer) {
-      return AilmentOf(peer) != Ailment::kNone;
+    // A transfer from here would delay those of GiveWay().
+    const Ailment own = health_->OwnAilment(groups.back().voters);
+    std::erase_if(groups.back().able, [&](raft::NodeId peer) {
+      return std::max(own, AilmentOf(peer)) != Ailment::kNone;
     });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {

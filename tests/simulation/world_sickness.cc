@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "server/metrics/readiness.h"
 #include "tests/simulation/sim_net.h"
 #include "tests/simulation/sim_server.h"
@@ -14,6 +15,7 @@ namespace kv739::world {
 namespace {
 
 constexpr uint64_t kSickRecoveryNanos = 15 * kSecond;
+constexpr uint64_t kProbeNanos = 2 * kSecond;  // after which a probe fails
 constexpr uint64_t kDelayStep = 150 * kMillisecond;
 
 std::string Commits(raft::GroupId group) {
@@ -54,8 +56,8 @@ void Sickness::Begin() {
   if (both || kind_ == Kind::kAcceptsNone) net.Refuse(sick_, true);
   if (both || kind_ == Kind::kOpensNone) net.StopOpening(sick_);
   if (kind_ == Kind::kSlowDisk) {
-    world_->servers()[sick_]->SlowSyncs(random_.Between(150, 900) *
-                                        kMillisecond);
+    sync_nanos_ = random_.Between(150, 900) * kMillisecond;
+    world_->servers()[sick_]->SlowSyncs(sync_nanos_);
   }
   if (kind_ == Kind::kDelayedLinks) {
     const uint64_t steps = random_.Between(1, 10);
@@ -107,16 +109,33 @@ void Sickness::Delay(uint64_t nanos, uint64_t last) {
 void Sickness::Check() {
   if (world_->calm()) return;
   for (const kv::GroupInfo& group : world_->first_map().groups) {
+    if (world_->LeaderOf(group.id) == world_->servers()[sick_].get())
+      disk_known_by_ =
+          std::min(disk_known_by_, world_->now() + kSickRecoveryNanos);
     TryWrite(group.id);
-    Require(Commits(group.id));
+    // A new leader syncs its vote, its first entry and then the write.
+    Require(Commits(group.id),
+            world_->now() < disk_known_by_ ? 3 * sync_nanos_ : 0);
   }
   for (const auto& server : world_->servers()) {
     if (server->index() == sick_) continue;
+    WatchLink(server->index());
     TryReadiness(server.get());
-    Require(IsReady(*server));
+    Require(IsReady(*server), 0);
   }
   world_->result().sick_checks += world_->now() >= recovered_by_;
   world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
+}
+
+void Sickness::WatchLink(int server) {
+  const SimNet& net = world_->net();
+  const uint64_t round_trip =
+      net.Backlog(sick_, server) + net.Backlog(server, sick_);
+  Link& link = links_[server];
+  const bool was_clogged =
+      std::exchange(link.clogged, 2 * round_trip >= kProbeNanos);
+  if (link.clogged && !was_clogged)
+    link.excused_until = world_->now() + kSickRecoveryNanos;
 }
 
 void Sickness::TryWrite(raft::GroupId group) {
@@ -139,19 +158,27 @@ void Sickness::TryWrite(raft::GroupId group) {
 void Sickness::TryReadiness(SimServer* server) {
   server->Deliver([this, server] {
     server->host()->CollectStats([this, server](server::HostStats stats) {
-      const server::ServerState state{server->id(), server->maps()->Get(), {}};
-      if (server::WhyNotReady(state, std::move(stats)).empty())
-        met_at_[IsReady(*server)] = world_->now();
+      server::ServerState state{server->id(), server->maps()->Get(), {}};
+      // Over a clogged link, probes fail but open connections remain.
+      state.forwards_to = [&](raft::NodeId leader) {
+        return leader == world_->servers()[sick_]->id() &&
+               world_->now() < links_[server->index()].excused_until;
+      };
+      const auto reasons = server::WhyNotReady(state, std::move(stats));
+      if (reasons.empty()) met_at_[IsReady(*server)] = world_->now();
+      why_not_[IsReady(*server)] = absl::StrJoin(reasons, "; ");
     });
   });
 }
 
-void Sickness::Require(const std::string& what) {
+void Sickness::Require(const std::string& what, uint64_t extra_gap) {
   const uint64_t now = world_->now();
-  if (now < recovered_by_ || now - met_at_[what] <= longest_gap_) return;
-  world_->checks().Fail(absl::StrCat(
-      "P46 server ", sick_, " has sickness ", static_cast<int>(kind_),
-      ", and it is not so that ", what, world_->DescribeReplicas()));
+  if (now < recovered_by_ || now - met_at_[what] <= longest_gap_ + extra_gap)
+    return;
+  world_->checks().Fail(
+      absl::StrCat("P46 server ", sick_, " has sickness ",
+                   static_cast<int>(kind_), ", and it is not so that ", what,
+                   "\n", why_not_[what], world_->DescribeReplicas()));
 }
 
 }  // namespace kv739::world

@@ -5,7 +5,9 @@
 //       leader that the healthy servers can connect to, and these are ready. No
 //       healthy server blames itself (P44). A leader with narrow links must
 //       have stepped down by then, but its followers notice that only when its
-//       backlog has arrived.
+//       backlog has arrived. Two sicknesses can show late, and get their 15 s
+//       from then: a slow disk may delay writes when its server first leads,
+//       and a narrow link may fail a follower's probes when it clogs.
 #ifndef KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
 #define KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
 
@@ -44,15 +46,21 @@ class Sickness {
     kCount,
   };
 
+  struct Link {
+    bool clogged = false;  // its backlog makes probes fail
+    uint64_t excused_until = 0;
+  };
+
   void Begin();
   // In small steps, because a sudden delay looks like a death.
   void Delay(uint64_t nanos, uint64_t last);
   void AllowForBacklog();
   void Check();
+  void WatchLink(int server);
   void TryWrite(raft::GroupId group);
   void TryReadiness(SimServer* server);
   // Fails unless `what` has been met recently.
-  void Require(const std::string& what);
+  void Require(const std::string& what, uint64_t extra_gap);
 
   World* const world_;
   sim::SimRandom random_;
@@ -61,7 +69,11 @@ class Sickness {
   int peer_ = -1;  // at the other end of its only bad link
   uint64_t recovered_by_ = 0;
   uint64_t longest_gap_ = 0;
+  uint64_t sync_nanos_ = 0;              // of a slow disk
+  uint64_t disk_known_by_ = UINT64_MAX;  // only a leader measures its disk
+  std::map<int, Link> links_;            // by the server at the healthy end
   std::map<std::string, uint64_t> met_at_;
+  std::map<std::string, std::string> why_not_;
 };
 
 }  // namespace kv739::world

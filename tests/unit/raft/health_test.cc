@@ -91,6 +91,18 @@ TEST_F(HealthTest, ABacklogIsNoSilence) {
   EXPECT_FALSE(core_->IsLeader());
 }
 
+TEST_F(HealthTest, ALeaderThatHasResignedCampaignsLast) {
+  core_->Resign();
+  EXPECT_TRUE(core_.Ticks(60 * second_).empty());
+  EXPECT_FALSE(core_.Ticks(2 * core_.options.election_timeout_ticks).empty());
+}
+
+TEST_F(HealthTest, ALeaderThatHasResignedCampaignsIfAVoterIsGone) {
+  core_->Resign();
+  core_->PeerGone(NodeId(3));
+  EXPECT_FALSE(core_.Ticks(2 * core_.options.election_timeout_ticks).empty());
+}
+
 TEST_F(HealthTest, ALeadersDiskIsSlowIfAMajorityIsFaster) {
   EXPECT_TRUE(FindsSlowDisk(8, 1));
 }
