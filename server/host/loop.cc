@@ -365,6 +365,7 @@ void Loop::Keep(Turn& turn) {
 void Loop::BalanceLeaders(Turn& turn) {
   std::vector<LeaderBalance::Group> groups;
   groups.reserve(replicas_.size());
+  const HealthStats health = health_->Stats();
   const MapHolder::Map map = parts_.maps->Get();
   const auto preferred = [&map](raft::NodeId node) {
     return !map->leader_zone.empty() &&
@@ -377,7 +378,8 @@ void Loop::BalanceLeaders(Turn& turn) {
     // A transfer from here would delay those of GiveWay().
     const Ailment own = health_->OwnAilment(groups.back().voters);
     std::erase_if(groups.back().able, [&](raft::NodeId peer) {
-      return std::max(own, AilmentOf(peer)) != Ailment::kNone;
+      return std::max(own, AilmentOf(peer)) != Ailment::kNone ||
+             health.unreachable.contains(peer);  // its report may be stuck
     });
   }
   for (const LeaderBalance::Move& move : balance_.Look(groups, ticks_)) {

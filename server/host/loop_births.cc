@@ -54,6 +54,8 @@ void Loop::GroupMade(raft::GroupId group,
   if (!machine.ok()) {
     LogWarn(EventType::kMembership, group,
             ": cannot create the group: ", machine.status().ToString());
+    // A part of its state may be stored, and the group may be given up.
+    if (!Find(group) && retired_.try_emplace(group).second) RemoveData(group);
     return;
   }
   turn.writes.push_back(FirstWrite(group));

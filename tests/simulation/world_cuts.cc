@@ -61,7 +61,9 @@ void Cuts::Send(kv::Request request, uint64_t timeout, SimProgram::Done done) {
 
 void Cuts::AskForCut(kv::Request request, uint64_t timeout,
                      SimProgram::Done done) {
-  if (sends_rounds_) {
+  // With points this frequent, an older program leaves no pause for a view.
+  if (sends_rounds_ &&
+      !(world_->calm() && world_->profile().has(Fault::kViews))) {
     return world_->queue().Add(world_->now(), [done = std::move(done)] {
       done(kv::Failure(kv::Code::kInvalidArgument, "an older program"));
     });

@@ -414,6 +414,10 @@ void DrawGroupSizes(const Options& options, Profile* p) {
     if (options.with[i] && p->servers + p->later < 6) p->servers = 7;
   }
   if (p->old_server >= 0) Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
+  // These allow no change of leader, and know who is in the first group.
+  if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp)) {
+    Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
+  }
   // These count on the servers that each group has.
   for (const Fault other :
        {Fault::kPoorMajority, Fault::kOldCopy, Fault::kLostServers,

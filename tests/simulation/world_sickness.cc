@@ -112,6 +112,8 @@ void Sickness::Check() {
     if (world_->LeaderOf(group.id) == world_->servers()[sick_].get())
       disk_known_by_ =
           std::min(disk_known_by_, world_->now() + kSickRecoveryNanos);
+    if (MayStayWithNarrowLinks(group.id))
+      met_at_[Commits(group.id)] = world_->now();
     TryWrite(group.id);
     // A new leader syncs its vote, its first entry and then the write.
     Require(Commits(group.id),
@@ -125,6 +127,17 @@ void Sickness::Check() {
   }
   world_->result().sick_checks += world_->now() >= recovered_by_;
   world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
+}
+
+// A leader stays while probes succeed, even if its links are too slow for the
+// writes.
+bool Sickness::MayStayWithNarrowLinks(raft::GroupId group) const {
+  return kind_ == Kind::kNarrowLinks &&
+         world_->LeaderOf(group) == world_->servers()[sick_].get() &&
+         std::ranges::any_of(links_, [this](const auto& link) {
+           return !link.second.clogged ||
+                  world_->now() < link.second.excused_until;
+         });
 }
 
 void Sickness::WatchLink(int server) {

@@ -56,6 +56,7 @@ class Sickness {
   void Delay(uint64_t nanos, uint64_t last);
   void AllowForBacklog();
   void Check();
+  bool MayStayWithNarrowLinks(raft::GroupId group) const;
   void WatchLink(int server);
   void TryWrite(raft::GroupId group);
   void TryReadiness(SimServer* server);

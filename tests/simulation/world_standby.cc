@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "kv/base/page_key.h"
 #include "kv/format/control.h"
@@ -167,6 +168,8 @@ void Standby::Follow(Process* process) {
 
 void Standby::Corrupt() {
   if (promotes_ || world_->now() + 3 * kSecond > disaster_at_) return;
+  // The key may survive the promotion, and applications must not see it.
+  if (absl::StartsWith(ForeignKey(world_), kApplicationPrefix)) return;
   if (!state_.standby.complete()) return Later(300, [this] { Corrupt(); });
   kv::Transaction put;
   put.branches[kv::kThen] = {{kv::Action::kPut, ForeignKey(world_), "value"}};
