@@ -112,6 +112,7 @@ void Sickness::Check() {
     if (world_->LeaderOf(group.id) == world_->servers()[sick_].get())
       disk_known_by_ =
           std::min(disk_known_by_, world_->now() + kSickRecoveryNanos);
+    if (kind_ == Kind::kNarrowLinks) AllowForNewLead(group.id);
     if (MayStayWithNarrowLinks(group.id))
       met_at_[Commits(group.id)] = world_->now();
     TryWrite(group.id);
@@ -127,6 +128,16 @@ void Sickness::Check() {
   }
   world_->result().sick_checks += world_->now() >= recovered_by_;
   world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
+}
+
+// Links that suffice for a follower may clog only when balancing makes it lead.
+void Sickness::AllowForNewLead(raft::GroupId group) {
+  if (world_->LeaderOf(group) != world_->servers()[sick_].get() ||
+      !led_.insert(group).second) {
+    return;
+  }
+  recovered_by_ = std::max(recovered_by_, world_->now() + kSickRecoveryNanos);
+  world_->queue().Add(recovered_by_ - 1, [this] { AllowForBacklog(); });
 }
 
 // A leader stays while probes succeed, even if its links are too slow for the

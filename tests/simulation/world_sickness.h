@@ -13,6 +13,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 
 #include "raft/types.h"
@@ -56,6 +57,7 @@ class Sickness {
   void Delay(uint64_t nanos, uint64_t last);
   void AllowForBacklog();
   void Check();
+  void AllowForNewLead(raft::GroupId group);
   bool MayStayWithNarrowLinks(raft::GroupId group) const;
   void WatchLink(int server);
   void TryWrite(raft::GroupId group);
@@ -73,6 +75,7 @@ class Sickness {
   uint64_t sync_nanos_ = 0;              // of a slow disk
   uint64_t disk_known_by_ = UINT64_MAX;  // only a leader measures its disk
   std::map<int, Link> links_;            // by the server at the healthy end
+  std::set<raft::GroupId> led_;          // by the sick server, at any time
   std::map<std::string, uint64_t> met_at_;
   std::map<std::string, std::string> why_not_;
 };
