@@ -191,6 +191,10 @@ class MemoryEngineImpl : public MemoryEngine {
     return Find(*map_, key, value);
   }
 
+  void ReadTogether(absl::Span<KeyRead> reads) const override {
+    ReadCached(reads);
+  }
+
   std::unique_ptr<View> NewView() const override {
     const std::lock_guard lock(mutex_);
     return std::make_unique<MemoryView>(Hold());

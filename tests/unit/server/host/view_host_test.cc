@@ -297,7 +297,7 @@ TEST_F(ViewHostTest, ClosedKeysAllowACutButNoView) {
   kv::ChangeRestore begin;
   begin.restore.id = 1;
   ASSERT_TRUE(hosts_->Change(begin).ok());
-  EXPECT_THAT(Hold(0, 30'000).message, ::testing::HasSubstr("restore"));
+  EXPECT_THAT(Hold(0, 30'000).message, ::testing::HasSubstr("closed"));
   const kv::Result cut =
       Do(Leader(), kv::BackupRequestFor(raft::GroupId(0), kv::MakeCut()));
   EXPECT_EQ(kv::DecodeBackupAnswer(cut.value).value().cuts.size(), 3u);
