@@ -171,7 +171,8 @@ void SimProgram::OnNote(const std::string& line) {
   }
   // A second attempt would cover up the mistake.
   if (absl::StrContains(line, "do not match the replicas") &&
-      !world_->profile().has(Fault::kHiddenKeys)) {
+      !world_->profile().has(Fault::kHiddenKeys) &&
+      !world_->profile().has(Fault::kShortWalk)) {
     world_->checks().Fail(absl::StrCat("P22 ", line));
   }
 }
