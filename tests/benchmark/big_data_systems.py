@@ -28,7 +28,8 @@ def prepare(build):
     """Takes the programs from this build, and a private network for their fixed ports."""
     fixture.enter_private_network(required=True)
     build = build.resolve()
-    os.environ["PATH"] = f"{build}/server:{build}/client/command:{os.environ['PATH']}"
+    os.environ["PATH"] = (f"{build}/server:{build}/client/command:{fixture.ROOT}/.local/tools:"
+                          + os.environ["PATH"])
 
 
 def until(condition, what, seconds=1800, pause=0.1):
@@ -267,6 +268,7 @@ class Valkey(Processes):
         until(lambda: ask(7000 + n, "PING"), "Valkey")
 
     def open(self):
+        fixture.check(shutil.which("valkey-server"), "no valkey-server: ./run install compare")
         for n in range(6):
             self.start(n)
         self.ids = [ask(7000 + n, "CLUSTER", "MYID") for n in range(6)]

@@ -181,8 +181,8 @@ class BackupTask final : public ReplicaTask {
         .IgnoreError();
   }
 
-  void Take(raft::NodeId from, CutReply reply) {
-    coordinator_.OnReply(from, std::move(reply));
+  void Take(raft::NodeId from, const CutReply& reply) {
+    coordinator_.OnReply(from, reply);
     Wake();
   }
 

@@ -51,10 +51,10 @@ void CutCoordinator::OnRequest(Operation request) {
   waiters_.push_back(std::move(waiter));
 }
 
-void CutCoordinator::OnReply(raft::NodeId from, CutReply reply) {
+void CutCoordinator::OnReply(raft::NodeId from, const CutReply& reply) {
   if (reply.round != round_ || !sent_.contains(reply.group)) return;
   leaders_[reply.group] = from;
-  replies_.try_emplace(reply.group, std::move(reply));
+  replies_.try_emplace(reply.group, reply);
 }
 
 void CutCoordinator::GiveWay(std::optional<uint32_t> ms) {

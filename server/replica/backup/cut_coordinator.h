@@ -24,7 +24,7 @@ class CutCoordinator {
 
   // A kv::MakeCut or a kv::ViewHold. Advance() follows each of these two.
   void OnRequest(Operation request);
-  void OnReply(raft::NodeId from, CutReply reply);
+  void OnReply(raft::NodeId from, const CutReply& reply);
   // Another caller sends rounds itself, and may pause in `ms`. None: its pause
   // has ended.
   void GiveWay(std::optional<uint32_t> ms);
