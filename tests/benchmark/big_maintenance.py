@@ -86,7 +86,7 @@ def beside_writes(servers, step, keys, rate):
     def write_steadily():
         while not done.is_set():
             runs.append(servers.bench("--workload", "put", "--keys", keys, "--value-size",
-                                      VALUE_BYTES, "--rate", rate, "--warmup", 0, "--seconds", 5)())
+                                      VALUE_BYTES, "--rate", rate, "--seconds", 5)())
 
     terms, begin = servers.terms(), now()
     writer = threading.Thread(target=write_steadily)
