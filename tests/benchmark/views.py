@@ -17,7 +17,7 @@ from pathlib import Path
 from fixture import ROOT, check
 from ranges import System, Table, etcd_cluster, kv739_cluster, new_table, show
 
-WRITERS = ["--workload", "put", "--mode", "threads", "--in-flight", "64"]
+WRITERS = ["--workload", "put", "--mode", "unary", "--in-flight", "64"]
 
 
 def timed(command: list[str], text: bytes, times: int) -> float:
