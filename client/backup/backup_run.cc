@@ -374,6 +374,7 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
   const bool had_point = std::exchange(can_close_, false);
   std::optional<FileName> point;
   for (ActiveChain& one : chains_) {
+    one.base.OnEventsSaved(events.bytes);
     absl::StatusOr<FileName> name = one.writer.Commit(
         events, *feed_,
         &one == chain ? std::exchange(contents, {}) : Contents{unix_ms});

@@ -13,6 +13,8 @@ namespace {
 // long.
 constexpr uint64_t kPausePerPage = 9;
 constexpr uint64_t kLongestPagePauseMicros = 200'000;
+// Each pause adds events to save and check, so the copy keeps pace with them.
+constexpr uint64_t kMaxEventBytesPerByte = 4;
 // A page ends where the next slot has another owner, so even few keys can take
 // thousands of pages. Pages this small cost the servers little and get no
 // pause.
@@ -81,7 +83,7 @@ absl::Status BaseCopier::OnResult(const kv::Result& result, bool clients_busy) {
   uint64_t bytes = 0;
   for (const auto& entry : page.entries)
     bytes += entry.key.size() + entry.value.size();
-  if (clients_busy &&
+  if (clients_busy && event_bytes_ <= progress_.bytes * kMaxEventBytesPerByte &&
       (page.entries.size() >= kSmallPageKeys || bytes >= kSmallPageBytes)) {
     send_at_ += std::min((progressed_at_ - sent_at_) * kPausePerPage,
                          kLongestPagePauseMicros);

@@ -24,6 +24,7 @@ class BaseCopier {
 
   // Does not block.
   absl::Status Advance(bool clients_busy);
+  void OnEventsSaved(uint64_t bytes) { event_bytes_ += bytes; }
   uint64_t wake_at() const {
     return writer_.has_base() ? kNever : call_.WakeAt(send_at_);
   }
@@ -43,6 +44,7 @@ class BaseCopier {
   bool asks_leader_ = false;  // for one page, after another replica has failed
   uint64_t sent_at_ = 0;
   uint64_t send_at_ = 0;
+  uint64_t event_bytes_ = 0;
   Progress progress_{.phase = Progress::Phase::kCopying,
                      .total = kv::kSlotCount};
   uint64_t progressed_at_ = 0;

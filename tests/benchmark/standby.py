@@ -64,19 +64,23 @@ def lag(primary: fixture.Cluster, options: argparse.Namespace) -> bool:
 
 def create(primary: fixture.Cluster, options: argparse.Namespace) -> bool:
     report = primary.home / "highest.json"
-    primary.call(bench(options, "--seconds=5", "--json", report))
+    # Long enough for flushes and compactions to take their share.
+    primary.call(bench(options, "--seconds=30", "--json", report), timeout_s=120)
     rate = int(rate_of(report) / 2)
-    load = primary.spawn(bench(options, "--rate", rate, "--seconds", options.seconds))
+    load = primary.spawn(bench(options, "--rate", rate, "--seconds", options.seconds,
+                               "--json", report))
     began = time.monotonic()
     backup = primary.spawn(["kv739", "backup", "create", primary.home / "create"])
     while backup.poll() is None and load.poll() is None:
         time.sleep(0.1)
     finished = backup.poll() == 0
-    print(f"create: at {rate} puts/s, {'finished' if finished else 'NOT FINISHED'} after "
-          f"{time.monotonic() - began:.1f} s: {backup.output().strip()}")
+    seconds = time.monotonic() - began
     load.stop()
     backup.stop()
-    return finished
+    print(f"create: at {rate_of(report):.0f} of {rate} puts/s, "
+          f"{'finished' if finished else 'NOT FINISHED'} after {seconds:.1f} s: "
+          f"{backup.output().strip()}")
+    return finished and rate_of(report) > 0.9 * rate
 
 
 def main() -> int:

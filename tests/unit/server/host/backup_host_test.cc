@@ -14,6 +14,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/backup.h"
+#include "client/backup/base_copier.h"
 #include "client/backup/files/chain_list.h"
 #include "client/backup/files/prune.h"
 #include "client/backup/files/verify.h"
@@ -498,6 +499,31 @@ TEST_F(BackupHostTest, BaseFromAReplicaThatLacksAKeyIsCopiedAgain) {
   EXPECT_THAT(source.lines.back(), HasSubstr("9 keys instead of 10"));
   EXPECT_EQ(source.points.size(), 1u);
   ExpectRestoresTo(source.All());
+}
+
+TEST_F(BackupHostTest, CopyYieldsToClientsUntilTheirEventsOutgrowIt) {
+  BackupSite site(7, 1);
+  site.Fill("k", 12, std::string(20'000, 'v'));
+  backup::Cluster cluster(&site, 1000);
+  backup::FileSequence files{&repository_};
+  backup::ChainWriter writer(&files, "chain", {});
+  backup::BaseCopier copier(&cluster, &writer,
+                            {.page_keys = 2, .from_leaders = true});
+  const auto pauses_after_next_page = [&] {
+    for (const uint64_t before = copier.progressed_at();
+         copier.progressed_at() == before && !writer.has_base();) {
+      site.hosts.Tick();
+      EXPECT_TRUE(cluster.Wait(0).ok());
+      EXPECT_TRUE(copier.Advance(/*clients_busy=*/true).ok());
+    }
+    EXPECT_FALSE(writer.has_base());
+    return copier.wake_at() != backup::kNever;  // no page is in flight
+  };
+  EXPECT_TRUE(pauses_after_next_page());
+  copier.OnEventsSaved(400'000);  // as much as ten pages
+  EXPECT_FALSE(pauses_after_next_page());
+  EXPECT_FALSE(pauses_after_next_page());
+  EXPECT_TRUE(pauses_after_next_page());
 }
 
 TEST_F(BackupHostTest, FollowGivesEachPointAcrossANewBase) {
