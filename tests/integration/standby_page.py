@@ -41,7 +41,7 @@ class S3(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     wbufsize = -1
     objects: dict[str, bytes] = {}
-    denied: str | None = None  # the end of the paths that fail
+    denied: dict[str, str] = {}  # for an access key, the end of the paths that fail
 
     def log_message(self, *_: Any) -> None:
         pass
@@ -59,7 +59,8 @@ class S3(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         path, _, query = self.path.partition("?")
-        if S3.denied is not None and path.endswith(S3.denied):
+        denied = S3.denied.get(re.findall(r"Credential=(\w+)", self.headers["Authorization"])[0])
+        if denied is not None and path.endswith(denied):
             return self.reply(403, b"<Error><Code>AccessDenied</Code></Error>")
         if path in self.objects:
             return self.reply(200, self.objects[path])
@@ -76,7 +77,7 @@ class S3(http.server.BaseHTTPRequestHandler):
 
 
 class Site(fixture.Cluster):
-    def prepare(self, header: str, keys: Path, options: str) -> None:
+    def prepare(self, name: str, header: str, keys: Path, options: str) -> None:
         self.configure(3, redis=True)
         self.config.write_text(header + self.config.read_text())
         self.settings.write_text(
@@ -85,7 +86,7 @@ class Site(fixture.Cluster):
         self.environment |= {
             "KV739_CA": f"{keys}/ca.crt", "KV739_CERT": f"{keys}/root.crt",
             "KV739_KEY": f"{keys}/root.key", "OPTIONS": options,
-            "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
+            "AWS_ACCESS_KEY_ID": name, "AWS_SECRET_ACCESS_KEY": "secret"}
         self.tls = ssl.create_default_context(cafile=keys / "ca.crt")
         self.tls.load_cert_chain(keys / "root.crt", keys / "root.key")
 
@@ -173,8 +174,8 @@ class StandbyPage(fixture.Case):
         options = (f"--s3-endpoint http://127.0.0.1:{storage.server_port} "
                    f"--key-file {self.home}/backup.key")
         self.east, self.west = (self.enterContext(Site(fixture.OPTIONS.build)) for _ in range(2))
-        self.east.prepare("", self.home, options)
-        self.west.prepare("groups_per_five=2\nhash_tags=on\n", self.home, options)
+        self.east.prepare("east", "", self.home, options)
+        self.west.prepare("west", "groups_per_five=2\nhash_tags=on\n", self.home, options)
 
     def take(self, beginning: str, site: str) -> recipes.Step:
         step = self.steps.pop(0)
@@ -246,12 +247,14 @@ class StandbyPage(fixture.Case):
         self.clients.use(east)
 
     def lose_the_storage_for_a_while(self) -> None:
-        S3.denied = ".point"
+        # The standby comes first: once the backup fails, there is no new point to be denied.
+        S3.denied = {"west": ".point"}
         wait_for("the standby's reason", lambda: self.west.standby()["delay"] == "storage failure")
+        S3.denied = {"west": ".point", "east": ".point"}
         wait_for("the backup's reason", lambda: self.east.metric(
             'kv739_backup_delayed{name="main",reason="storage failure"}') == 1)
         self.east.run("kv739 status", 0, "delayed: storage failure")
-        S3.denied = None
+        S3.denied = {}
         wait_for("no delay", lambda: not self.west.standby()["delay"]
                  and not self.east.status()["backups"][0]["delay"])
 
@@ -301,9 +304,9 @@ class StandbyPage(fixture.Case):
         east.kill(0, 1, 2)
         disaster.command = disaster.command.replace(WEST, url)
         west.run(disaster.command, 1, "--force")
-        S3.denied = ""
+        S3.denied = {"west": ""}
         west.run(disaster.command, 1, "--force")
-        S3.denied = None
+        S3.denied = {}
         self.type(west, disaster, "--force")
         self.clients.check(west, saved)
         self.clients.use(west)
