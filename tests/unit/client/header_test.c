@@ -19,6 +19,47 @@ static void Ignore(void *context, int code, const kv739_result *result) {
   (void)result;
 }
 
+/* The structs that may grow, as they were released. */
+struct released_kv739_options {
+  size_t struct_size;
+  int timeout_ms, max_pending, connect_timeout_ms, unused;
+};
+struct released_kv739_request {
+  size_t struct_size;
+  int action, stale;
+  uint64_t options;
+  kv739_slice key, value;
+  uint64_t if_version, delta, min, max, ttl_ms;
+};
+struct released_kv739_stats {
+  uint64_t get[3], put[3], del[3], append[3], cas[3], delete_if[3], scan[3];
+  uint64_t in_flight, retries, redirects, connects, disconnects;
+  uint64_t bytes_sent, bytes_received, other[3];
+};
+
+#define STAYS(type, field)                                             \
+  (offsetof(type, field) == offsetof(struct released_##type, field) && \
+   sizeof(((type *)0)->field) == sizeof(((struct released_##type *)0)->field))
+
+static int ReleasedFieldsStay(void) {
+  CHECK(STAYS(kv739_options, timeout_ms) && STAYS(kv739_options, max_pending));
+  CHECK(STAYS(kv739_options, connect_timeout_ms));
+  CHECK(STAYS(kv739_request, action) && STAYS(kv739_request, stale));
+  CHECK(STAYS(kv739_request, options) && STAYS(kv739_request, key));
+  CHECK(STAYS(kv739_request, value) && STAYS(kv739_request, if_version));
+  CHECK(STAYS(kv739_request, delta) && STAYS(kv739_request, min));
+  CHECK(STAYS(kv739_request, max) && STAYS(kv739_request, ttl_ms));
+  CHECK(STAYS(kv739_stats, get) && STAYS(kv739_stats, put));
+  CHECK(STAYS(kv739_stats, del) && STAYS(kv739_stats, append));
+  CHECK(STAYS(kv739_stats, cas) && STAYS(kv739_stats, delete_if));
+  CHECK(STAYS(kv739_stats, scan) && STAYS(kv739_stats, in_flight));
+  CHECK(STAYS(kv739_stats, retries) && STAYS(kv739_stats, redirects));
+  CHECK(STAYS(kv739_stats, connects) && STAYS(kv739_stats, disconnects));
+  CHECK(STAYS(kv739_stats, bytes_sent) && STAYS(kv739_stats, bytes_received));
+  CHECK(STAYS(kv739_stats, other));
+  return 0;
+}
+
 /* As a program that was built with another version of the header gives them. */
 static int OptionsOfOtherVersions(void) {
   struct Later {
@@ -27,9 +68,6 @@ static int OptionsOfOtherVersions(void) {
   } later = {{sizeof(struct Later), 100, 10, 0, 0}, 0, 0};
   kv739_options old = {0, -1, -1, -9, -1};
   kv739_client *client = NULL;
-  /* Where programs that are built already have them. */
-  CHECK(offsetof(kv739_options, timeout_ms) == sizeof(size_t));
-  CHECK(offsetof(kv739_options, max_pending) == sizeof(size_t) + sizeof(int));
   /* The name of the file is looked at once the options are right. */
   CHECK(kv739_open("/nonexistent/file", &later.known, &client) ==
         KV739_E_CONFIG);
@@ -83,6 +121,7 @@ int main(void) {
   CHECK(kv739_client_scan(NULL, NULL, 0, 0, KV739_SCAN_KEYS_ONLY, &cursor, 0,
                           &page) == KV739_E_INVALID);
   CHECK(page == NULL && kv739_scan_result_count(page) == 0);
+  CHECK(ReleasedFieldsStay() == 0);
   CHECK(OptionsOfOtherVersions() == 0);
   CHECK(GetFromCpp() == -1);
   /* The header, the library and the project have one version. */
