@@ -1,6 +1,7 @@
 #include "tests/simulation/world_standby.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <utility>
 #include <variant>
@@ -300,6 +301,21 @@ bool Standby::MayHaveExpired(const std::string& key, const std::string& bytes) {
   });
 }
 
+// A key that has expired at a point may have no event yet. The standby then
+// keeps it until its own clock reaches the key's date.
+bool Standby::ExpiresByItself(const std::string& key, const ModelValue& has) {
+  const auto& points = source().all_points();
+  const auto reached = points.find(state_.standby.reached);
+  const auto last = std::find_if(
+      std::make_reverse_iterator(std::next(reached)), points.rend(),
+      [&](const auto& point) { return point.second.keys.contains(key); });
+  if (has.expiry == 0 || last == points.rend()) return false;
+  const CheckedPoint::Value& had = last->second.keys.at(key);
+  return had.bytes == has.bytes && had.time_left &&
+         last->second.manifest.unix_ms + *had.time_left <=
+             reached->second.manifest.unix_ms;
+}
+
 void Standby::CheckKeys(const char* when) {
   const std::string name =
       absl::StrCat("P51 a standby ", when, " point ", state_.standby.number);
@@ -319,6 +335,7 @@ void Standby::CheckKeys(const char* when) {
             : !value || (value.mapped().time_left &&
                          MayHaveExpired(key, value.mapped().bytes));
     if (is_right || key == ForeignKey(world_)) continue;
+    if (!value && ExpiresByItself(key, has)) continue;
     return Fail(absl::StrCat(name, " with ", key, " as ", has.Describe(),
                              " instead of ",
                              value ? value.mapped().bytes : "nothing"));

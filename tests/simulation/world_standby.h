@@ -56,6 +56,7 @@ class Standby {
   void OnPromoted(const SimProgram::Ending& ending);
 
   void OnChanged(const kv::RestoreState& before);
+  bool ExpiresByItself(const std::string& key, const ModelValue& has);
   bool MayHaveExpired(const std::string& key, const std::string& bytes);
   void CheckKeys(const char* when);
 
