@@ -667,6 +667,8 @@ Profile DrawProfile(const Options& options) {
     p.servers = p.servers < 5 ? 3 : 5;
     p.groups_per_five = 1;
     p.scans = false;
+    // More would outrun the follower even beside the slow writer.
+    p.workers = std::min(p.workers, 2);
   }
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   return p;
