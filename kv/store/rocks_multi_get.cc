@@ -51,8 +51,13 @@ void GetUndone(rocksdb::DB* db, absl::Span<KeyRead> reads) {
   if (count == 0) return;
   std::array<rocksdb::PinnableSlice, kMaxReadTogether> values;
   std::array<rocksdb::Status, kMaxReadTogether> statuses;
-  db->MultiGet(rocksdb::ReadOptions(), db->DefaultColumnFamily(), count,
-               keys.data(), values.data(), statuses.data());
+  rocksdb::ColumnFamilyHandle* const family = db->DefaultColumnFamily();
+  if (count == 1) {  // MultiGet() would cost twice as much
+    statuses[0] = db->Get({}, family, keys[0], values.data());
+  } else {
+    db->MultiGet({}, family, count, keys.data(), values.data(),
+                 statuses.data());
+  }
   for (size_t n = 0; n < count; ++n) {
     KeyRead& read = *undone[n];
     read.found = statuses[n].ok();

@@ -1,6 +1,5 @@
 #include "server/replica/collection/collection_task.h"
 
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
