@@ -1,7 +1,5 @@
 #include "client/backup/restore_namespaces.h"
 
-#include <string>
-
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"

@@ -26,7 +26,6 @@ enum class SlotFunction : uint8_t {
   kTag = 1,
   kLast = kTag,
 };
-inline constexpr SlotFunction kLastSlotFunction = SlotFunction::kLast;
 Slot SlotOf(SlotFunction function, absl::string_view key);
 
 // XXH3_64(key) >> 52.

@@ -1,7 +1,6 @@
 #include "kv/text/transaction_json.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 #include <vector>
 

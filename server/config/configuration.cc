@@ -1,6 +1,5 @@
 #include "server/config/configuration.h"
 
-#include <algorithm>
 #include <cmath>
 #include <cstdlib>
 #include <utility>

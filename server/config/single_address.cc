@@ -1,6 +1,5 @@
 #include "server/config/single_address.h"
 
-#include <string>
 #include <utility>
 
 #include "absl/strings/match.h"

@@ -1,5 +1,4 @@
 // Commands on one set, and SMOVE.
-#include <string>
 #include <vector>
 
 #include "server/redis/commands/collection_commands.h"

@@ -1,7 +1,6 @@
 #include "server/frontend/http/keys/keys.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"

@@ -1,7 +1,6 @@
 #include "server/frontend/http/watch/event_json.h"
 
 #include <deque>
-#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
