@@ -29,7 +29,7 @@ struct released_kv739_request {
   int action, stale;
   uint64_t options;
   kv739_slice key, value;
-  uint64_t if_version, delta, min, max, ttl_ms;
+  uint64_t if_version, delta, min, max, ttl_ms, view;
 };
 struct released_kv739_stats {
   uint64_t get[3], put[3], del[3], append[3], cas[3], delete_if[3], scan[3];
@@ -49,6 +49,7 @@ static int ReleasedFieldsStay(void) {
   CHECK(STAYS(kv739_request, value) && STAYS(kv739_request, if_version));
   CHECK(STAYS(kv739_request, delta) && STAYS(kv739_request, min));
   CHECK(STAYS(kv739_request, max) && STAYS(kv739_request, ttl_ms));
+  CHECK(STAYS(kv739_request, view));
   CHECK(STAYS(kv739_stats, get) && STAYS(kv739_stats, put));
   CHECK(STAYS(kv739_stats, del) && STAYS(kv739_stats, append));
   CHECK(STAYS(kv739_stats, cas) && STAYS(kv739_stats, delete_if));
