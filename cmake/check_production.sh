@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# check_production.sh COMPILE_COMMANDS [BINARY...]: checks that every source is
-# compiled optimized and hardened, and that the binaries show it. Prints each
-# problem and exits with status 1.
+# check_production.sh COMPILE_COMMANDS [BINARY...]: checks that every source of the
+# product is compiled optimized and hardened, and that the binaries show it. Prints
+# each problem and exits with status 1.
 set -euo pipefail
 export LC_ALL=C
 commands=${1:?usage: check_production.sh COMPILE_COMMANDS [BINARY...]}
@@ -11,7 +11,7 @@ failed=0
 # CMake writes each command on one line. Of contradicting flags the last one counts.
 awk '
   function problem(text) { printf "%s: %s\n", source, text; failed = 1 }
-  $1 == "\"command\":" {
+  $1 == "\"command\":" && !/ -o tests\// {
     ++count
     level = "-O0"; protector = ""; fortify = 0; testing = ""
     source = $NF; sub(/",?$/, "", source)

@@ -24,6 +24,9 @@ rejects() {
 
 cmake --preset package -B "$dir/build" >"$dir/log" 2>&1 || fail "$(<"$dir/log")"
 "$check" "$package"
+# The tests of a production build are not optimized, and are never installed.
+cmake -B "$dir/tests" --preset production-tests >"$dir/log" 2>&1 || fail "$(<"$dir/log")"
+"$check" "$dir/tests/compile_commands.json"
 rejects 'not optimized (-O0)' "$check" "$developer"
 rejects 'no compile commands' "$check" /dev/null
 while read -r flag message; do
