@@ -112,7 +112,9 @@ TEST_F(EncryptedFiles, ATableIsReadAtAnyOffset) {
       ASSERT_TRUE(file->Flush().ok());
     }
     ASSERT_TRUE(file->Sync().ok());
-    if (size % kFrameContent != 0) EXPECT_FALSE(file->Append("more").ok());
+    if (size % kFrameContent != 0) {
+      EXPECT_FALSE(file->Append("more").ok());
+    }
     ASSERT_TRUE(file->Close().ok());
     EXPECT_EQ(SizeOf(path), size);
     std::unique_ptr<rocksdb::RandomAccessFile> table;
@@ -295,8 +297,9 @@ TEST(EncryptedStore, AConversionMayEndAtEveryOperation) {
       store.files->Die();
       ASSERT_EQ(store.Open(converting), absl::OkStatus());
       store.ExpectValues();
-      if (store.engine->HasPendingTables())
+      if (store.engine->HasPendingTables()) {
         ASSERT_TRUE(store.engine->Compact().ok());
+      }
       EXPECT_FALSE(store.engine->HasPendingTables());
       store.ExpectOnly(keys.second);
     });
@@ -344,7 +347,9 @@ TEST(SealedRecord, HasNeitherKeyNorValueInItsFile) {
     EXPECT_EQ(absl::StrContains(on_disk, key), !seal);
     EXPECT_EQ(absl::StrContains(on_disk, value.substr(0, 16)), !seal);
     EXPECT_EQ(record->key(), key);
-    if (seal) EXPECT_EQ(RecordRef::Unsealed(*record.get())->value(), value);
+    if (seal) {
+      EXPECT_EQ(RecordRef::Unsealed(*record.get())->value(), value);
+    }
   }
 }
 

@@ -36,7 +36,9 @@ class KeyedLog {
       GroupWrite write = NextWrite(1);
       if (index == 12) write.compact = {raft::Term(1), raft::Index(12)};
       EXPECT_TRUE(Append({write}));
-      if (index > 20) EXPECT_TRUE(Append({NextWrite(2)}));
+      if (index > 20) {
+        EXPECT_TRUE(Append({NextWrite(2)}));
+      }
     }
     while (wal->wants_maintenance()) EXPECT_TRUE(wal->Maintain().ok());
     EXPECT_GT(wal->stats().recycled_segments, 0U);
@@ -191,7 +193,9 @@ TEST(WalEncryption, AConversionSurvivesACrashAtEveryOperation) {
           ASSERT_EQ(log.Open(test::Converting(from, to)), absl::OkStatus());
           ASSERT_EQ(Observe(*log.wal).value(), log.state);
           // Other bytes now come to the offsets of the interrupted write.
-          if (mode % 2 == 1) ASSERT_TRUE(log.Append({log.NextWrite(2)}));
+          if (mode % 2 == 1) {
+            ASSERT_TRUE(log.Append({log.NextWrite(2)}));
+          }
           ASSERT_TRUE(log.Convert());
           const uint64_t log_bytes = log.wal->log_bytes(raft::GroupId(1));
           log.wal.reset();
