@@ -22,8 +22,8 @@ constexpr size_t kBulkValueBytes = 1000;
 constexpr int kFewestKills = 2;
 // How much longer than planned the faults may take to do enough.
 constexpr absl::Duration kSourceOvertime = absl::Minutes(10);
-// The cut of a single group is dated when its response arrives, and its request
-// has this timeout. Several groups are paused at their cut's date.
+// A cut is dated when its response arrives, and its last round has this
+// timeout.
 constexpr int64_t kLongestCutMs = 2000;
 // Each process has its own estimate of absl::Now().
 constexpr int64_t kClockErrorMs = 5;
@@ -59,10 +59,8 @@ absl::StatusOr<size_t> BackupSource::CheckRestored(const RestorePoint& point,
   KV739_RETURN_IF_FAILED(CheckSumOfAccounts(target.handle()));
   KV739_RETURN_IF_FAILED(
       Bulk(target, kBulkValueBytes).Verify(0, options_.bulk_keys, 1));
-  return row_.CheckRestored(
-      target,
-      point.unix_ms - (WasSplitAt(point) ? kClockErrorMs : kLongestCutMs),
-      point.unix_ms + kClockErrorMs);
+  return row_.CheckRestored(target, point.unix_ms - kLongestCutMs,
+                            point.unix_ms + kClockErrorMs);
 }
 
 std::string BackupSource::PathOf(const std::string& name) const {
