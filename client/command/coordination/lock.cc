@@ -249,9 +249,10 @@ GuardReport LockHolder::Supervise(const GuardedCommand& command) {
     command.Send(
         {last_signal_ == 0 ? GuardOrder::kDetach : GuardOrder::kTerminate});
     if (last_signal_ != 0) {
-      context_.io.err << "kv739: keeping " << name_
-                      << " until the command's child processes have ended"
-                      << std::endl;
+      // In one write, because those processes share the stream.
+      context_.io.err << absl::StrCat(
+          "kv739: keeping ", name_,
+          " until the command's child processes have ended\n");
     }
   }
 }
