@@ -127,6 +127,9 @@ class Protocol(OnHosts):
         client = self.enterContext(Connection(6379, host=third))
         own = self.enterContext(Connection(26379, host=first))
         own.call("PSUBSCRIBE", "+s*")
+        # It names only a server that it knows to be ready. No reply shows that it has had such
+        # a notice, and they are sent twice a second.
+        time.sleep(1)
         self.stop()
         for subscriber in (own, sentinel):
             # The notice that a new server is ready may still be on its way.
