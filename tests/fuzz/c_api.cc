@@ -222,13 +222,15 @@ void Classic(Input* in) {
 
 void Open(Input* in) {
   std::string storage;
-  kv739_options options = {sizeof(options), static_cast<int>(in->Number()),
-                           static_cast<int>(in->Number())};
-  if (in->Below(4) == 0) options.struct_size = in->Below(40);
+  // The second stands for the fields of a later header.
+  kv739_options options[2] = {{sizeof(kv739_options),
+                               static_cast<int>(in->Number()),
+                               static_cast<int>(in->Number())}};
+  if (in->Below(4) == 0) options[0].struct_size = in->Below(40);
   kv739_client* client = nullptr;
   const char* file = in->Bool() ? Shared().cluster.config_file().c_str()
                                 : AnyText(in, &storage);
-  const int code = kv739_open(file, in->Bool() ? &options : nullptr,
+  const int code = kv739_open(file, in->Bool() ? options : nullptr,
                               in->Below(8) == 0 ? nullptr : &client);
   CheckCode(code);
   KV739_FUZZ_CHECK(code == KV739_OK || client == nullptr,
