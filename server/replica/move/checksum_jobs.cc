@@ -45,11 +45,11 @@ void ChecksumJobs::Start(Move* move) {
                            : BackgroundScan::Pace::kUrgent);
   move->scan->Read<kv::SlotCount>(
       [checksum = move->checksum, to = from,
-       pull = pull](BackgroundScan::Step step) {
+       asked = pull](BackgroundScan::Step step) {
         auto count =
             checksum->Step([&] { return step.port.NewView(); }, step.budget);
         if (count.ok() && *count) {  // sent from here, because a fence may wait
-          const ChecksumPush push{pull.destination, pull.move, **count};
+          const ChecksumPush push{asked.destination, asked.move, **count};
           step.port.Send(to,
                          {NodeMessage::Kind::kSlots, EncodeSlotMessage(push)});
         }
