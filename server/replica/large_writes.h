@@ -77,10 +77,12 @@ class LargeWrites {
     return window > others ? window - others : 1;
   }
 
-  // Call it for every write, large or not, before Add().
+  // Call it for every write, large or not, before Add(). Every client opens a
+  // session first, which says nothing about the size of its values.
   void CountWrite(const Operation& write, uint64_t now_nanos) {
     ++writes_;
-    if (write.payload().size() < kv::kLargeValueBytes) {
+    if (write.payload().size() < kv::kLargeValueBytes &&
+        write.action != kv::Action::kOpenSession) {
       server_.NoteSmall(now_nanos);
     }
   }

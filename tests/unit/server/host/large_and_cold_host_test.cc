@@ -136,6 +136,15 @@ TEST(LargeWrites, SmallWritesOfAnyGroupShrinkTheWindowOfTheWholeServer) {
   EXPECT_EQ(group.Window(kInFlight, 3'000'000'000), 4 << 20);
 }
 
+TEST(LargeWrites, OpeningASessionLeavesTheWindowWide) {
+  ServerWrites server;
+  LargeWrites group(&server);
+  Operation open;
+  open.action = kv::Action::kOpenSession;
+  group.CountWrite(open, 1);
+  EXPECT_EQ(group.Window(16 << 20, 2), 4 << 20);
+}
+
 TEST(LargeWrites, DistantFollowersWidenTheWindow) {
   ServerWrites server;
   server.NoteSmall(1);
