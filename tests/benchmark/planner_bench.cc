@@ -67,7 +67,7 @@ void BM_PlanForANewGroup(benchmark::State& state) {
     }
   }
   for (auto _ : state) {
-    const std::vector<kv::SlotSet> plan = kv::PlanSlots(map);
+    std::vector<kv::SlotSet> plan = kv::PlanSlots(map);
     if (plan.empty()) std::abort();
     benchmark::DoNotOptimize(plan);
   }
