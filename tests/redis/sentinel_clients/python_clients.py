@@ -14,7 +14,8 @@ import redis
 import redis.sentinel
 
 KIND, TOKEN, *HOSTS = sys.argv[1:]
-OPTIONS: dict[str, Any] = {"socket_timeout": 2, "decode_responses": True}
+# Without `retry`, redis-py 6 tries a failed sentinel three more times, with long pauses.
+OPTIONS: dict[str, Any] = {"socket_timeout": 2, "retry": None, "decode_responses": True}
 if TOKEN:
     OPTIONS |= {"ssl": True, "ssl_ca_certs": "ca.crt"}
 
