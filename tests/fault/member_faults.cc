@@ -78,7 +78,7 @@ class MemberChanges : public Nemesis {
 
  private:
   absl::Status Known(int i) {
-    return Eventually([&] { return target_.cluster.NodeId(i) != 0; })
+    return Eventually([&] { return target_.cluster.HasJoined(i); })
                ? absl::OkStatus()
                : absl::InternalError(
                      absl::StrCat("server ", i, " does not join"));

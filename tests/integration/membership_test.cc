@@ -28,11 +28,11 @@ class MembershipTest : public ClusterTest {
     ADD_FAILURE() << client.status().message();
     return nullptr;
   }
-  // As many new servers as there are places, known to the map.
+  // As many new servers as there are places, known to the leader.
   void StartNewOnes() {
     for (int i = cluster().size(); i < cluster().total(); ++i) {
       ASSERT_TRUE(cluster().StartNew(i).ok());
-      ASSERT_TRUE(Eventually([&] { return cluster().NodeId(i) != 0; }))
+      ASSERT_TRUE(Eventually([&] { return cluster().HasJoined(i); }))
           << cluster().LogTails();
     }
   }

@@ -48,7 +48,7 @@ class SiblingGroupsTest : public MultiGroupTest {
   }
   void JoinSixth() {
     ASSERT_TRUE(cluster().StartNew(5).ok());
-    ASSERT_TRUE(Eventually([&] { return cluster().NodeId(5) != 0; }))
+    ASSERT_TRUE(Eventually([&] { return cluster().HasJoined(5); }))
         << cluster().LogTails();
   }
 

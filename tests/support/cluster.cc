@@ -346,6 +346,14 @@ uint64_t Cluster::NodeId(int i) {
   return 0;
 }
 
+bool Cluster::HasJoined(int i) {
+  const int leader = LeaderOf(0);
+  if (leader < 0) return false;
+  const auto status = Status(leader);
+  return status.ok() &&
+         std::ranges::count(status->heard_peers(), NodeId(i)) > 0;
+}
+
 absl::Status Cluster::WaitForMembers(uint64_t group, std::vector<int> members,
                                      absl::Duration timeout) {
   std::sort(members.begin(), members.end());

@@ -143,6 +143,9 @@ class Cluster {
   absl::Status RefreshGroups();
   // Node id of the server that has the address of position i now; 0: none.
   uint64_t NodeId(int i);
+  // The leader of group 0 is connected to this new server, so that a removal
+  // can plan with it as a spare.
+  bool HasJoined(int i);
   // Until the newest map and all of these members say that just these are the
   // group's voters and nothing is under way; groups() says so afterwards.
   absl::Status WaitForMembers(uint64_t group, std::vector<int> members,
