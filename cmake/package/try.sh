@@ -107,7 +107,7 @@ first_hour() {
   echo '$ kv739d --single &'
   kv739d --single 2>log &
   local single=$!
-  wait_for kv739 status
+  wait_for grep console: log
   grep -E 'redundancy|[Cc]onsole' log
   run 'kv739 put greeting hello'
   run 'kv739 get greeting'
