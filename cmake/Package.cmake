@@ -65,6 +65,7 @@ kv739_deb(python3-kv739 python3-kv739 python "client of the kv739 key-value stor
   "${about}\n.\nA module on the client library, with threads and with asyncio."
   "python3:any, lib739kv1 (>= ${version})")
 set(CPACK_DEBIAN_PYTHON3-KV739_PACKAGE_ARCHITECTURE all)
+set(CPACK_DEBIAN_PYTHON3-KV739_PACKAGE_CONTROL_EXTRA ${package}/python/prerm)
 kv739_deb(kv739 kv739 database "command line client of the kv739 key-value store"
   "${about}\n.\nThe command kv739 reads and writes keys and looks after a cluster.
 It also makes and restores backups, and has a service for continuous backup."

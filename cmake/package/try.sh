@@ -206,6 +206,7 @@ PROGRAM
   run 'apt-get -qq remove -y kv739-server >/var/log/apt.log 2>&1'
   run 'ls /etc/kv739 /var/lib/kv739'
   run 'apt-get -qq purge -y kv739-server kv739 lib739kv1 lib739kv-dev python3-kv739 2>&1 | grep -v "^(Reading"'
+  run 'test ! -e /usr/lib/python3/dist-packages/kv739'
   run 'find / -xdev -path /proc -prune -o -path /old -prune -o -path /new -prune -o -path /wheel -prune -o -name "*739*" -print'
 }
 
