@@ -31,7 +31,7 @@ command_try_system() {
         in_tree_offline "KV739_TEST_TRIES=${KV739_TEST_TRIES:-1} ./run test"
         ;;
       mixed)
-        command_build release kv739d kv739
+        command_build release kv739d kv739 kv739-backup
         as_root python3 -B tests/integration/mixed_systems.py "$SYSTEM_TREE"
         ;;
       packages)
