@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/page_key.h"
 #include "kv/directory/directory.h"
 #include "kv/request/backup.h"
 #include "kv/request/transaction.h"
@@ -373,6 +374,27 @@ TEST_F(DataModelHostTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
   LoseNothing();
   EXPECT_THAT(Await(append).message,
               ::testing::HasSubstr("learned of a restore"));
+}
+
+TEST_F(DataModelHostTest, APageWithoutItsRootStaysUntilTheRestoreHasEnded) {
+  Start({.expiry_sweep_ms = 2000}, kv::kCollectionLevel);
+  const std::string page = kv::PageKey("list", kv::kFirstCollectionId, 1);
+  kv::ChangeRestore change{.restore = {.id = 1, .prefix = "k"}};
+  ASSERT_TRUE(cluster_->Change(change).ok());
+  cluster_->Tick(5);
+  const auto ask = [&](Action action, const char* value = "") {
+    kv::Request request{{action, page, value}};
+    request.extension = std::make_shared<kv::Extension>();
+    return Do(request);
+  };
+  const kv::Result put = ask(Action::kPut, "bytes");
+  ASSERT_TRUE(put.ok()) << put.message;
+  cluster_->Tick(4000 / kTickMs);
+  EXPECT_TRUE(ask(Action::kGet).found);
+  change.step = kv::ChangeRestore::Step::kAbandon;
+  ASSERT_TRUE(cluster_->Change(change).ok());
+  cluster_->Tick(4000 / kTickMs);
+  EXPECT_FALSE(ask(Action::kGet).found);
 }
 
 TEST_F(DataModelHostTest, TheNextLeadersFinishADecidedTransaction) {
