@@ -449,6 +449,8 @@ TEST_F(DataModelHostTest, AWatchReadsANewGroupWhoseVersionsWereRaised) {
   cluster_ = std::make_unique<testing::HostCluster>(8);
   cluster_->ElectLeader(Group(0));
   ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBackupLevel, 0, 77}).ok());
+  // The new group must have no slots when its versions are raised.
+  ASSERT_TRUE(cluster_->Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
   cluster_->Tick(20);
   Watching early = Watch({.prefix = "k"});
   Watching late = Watch({.prefix = "ka"});
