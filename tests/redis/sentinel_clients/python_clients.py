@@ -14,7 +14,7 @@ import redis
 import redis.sentinel
 
 KIND, TOKEN, *HOSTS = sys.argv[1:]
-# Without `retry`, redis-py 6 tries a failed sentinel three more times, with long pauses.
+# By default, redis-py 6 tries a failed sentinel three more times, with long pauses.
 OPTIONS: dict[str, Any] = {"socket_timeout": 2, "retry": None, "decode_responses": True}
 if TOKEN:
     OPTIONS |= {"ssl": True, "ssl_ca_certs": "ca.crt"}
