@@ -78,14 +78,17 @@ void Sickness::Begin() {
       net.Limit(sick_, other, random_.Between(500, 20'000), 3600 * kSecond);
     }
   }
-  if (kind_ == Kind::kNarrowLinks)
-    world_->queue().Add(recovered_by_ - 1, [this] { AllowForBacklog(); });
+  if (kind_ == Kind::kNarrowLinks) RestartRecovery();
   Check();
 }
 
+void Sickness::RestartRecovery() {
+  recovered_by_ = std::max(recovered_by_, world_->now() + kSickRecoveryNanos);
+  world_->queue().Add(recovered_by_ - 1, [this] { AllowForBacklog(); });
+}
+
 void Sickness::AllowForBacklog() {
-  const SimServer* const sick = world_->servers()[sick_].get();
-  if (world_->LeaderOf(kv::kDirectoryGroup) == sick) return;
+  if (Leads(kv::kDirectoryGroup)) return;
   uint64_t longest = 0;
   for (const auto& other : world_->servers())
     longest = std::max(longest, world_->net().Backlog(sick_, other->index()));
@@ -109,7 +112,7 @@ void Sickness::Delay(uint64_t nanos, uint64_t last) {
 void Sickness::Check() {
   if (world_->calm()) return;
   for (const kv::GroupInfo& group : world_->first_map().groups) {
-    if (world_->LeaderOf(group.id) == world_->servers()[sick_].get())
+    if (Leads(group.id))
       disk_known_by_ =
           std::min(disk_known_by_, world_->now() + kSickRecoveryNanos);
     if (kind_ == Kind::kNarrowLinks) AllowForNewLead(group.id);
@@ -132,19 +135,17 @@ void Sickness::Check() {
 
 // Links that suffice for a follower may clog only when balancing makes it lead.
 void Sickness::AllowForNewLead(raft::GroupId group) {
-  if (world_->LeaderOf(group) != world_->servers()[sick_].get() ||
-      !led_.insert(group).second) {
-    return;
-  }
-  recovered_by_ = std::max(recovered_by_, world_->now() + kSickRecoveryNanos);
-  world_->queue().Add(recovered_by_ - 1, [this] { AllowForBacklog(); });
+  if (Leads(group) && led_.insert(group).second) RestartRecovery();
+}
+
+bool Sickness::Leads(raft::GroupId group) const {
+  return world_->LeaderOf(group) == world_->servers()[sick_].get();
 }
 
 // A leader stays while probes succeed, even if its links are too slow for the
 // writes.
 bool Sickness::MayStayWithNarrowLinks(raft::GroupId group) const {
-  return kind_ == Kind::kNarrowLinks &&
-         world_->LeaderOf(group) == world_->servers()[sick_].get() &&
+  return kind_ == Kind::kNarrowLinks && Leads(group) &&
          std::ranges::any_of(links_, [this](const auto& link) {
            return !link.second.clogged ||
                   world_->now() < link.second.excused_until;
@@ -158,8 +159,11 @@ void Sickness::WatchLink(int server) {
   Link& link = links_[server];
   const bool was_clogged =
       std::exchange(link.clogged, 2 * round_trip >= kProbeNanos);
-  if (link.clogged && !was_clogged)
-    link.excused_until = world_->now() + kSickRecoveryNanos;
+  if (!link.clogged || was_clogged) return;
+  link.excused_until = world_->now() + kSickRecoveryNanos;
+  // A probe may just have succeeded, so the leader may only now be found out.
+  if (std::ranges::any_of(led_, [this](auto group) { return Leads(group); }))
+    RestartRecovery();
 }
 
 void Sickness::TryWrite(raft::GroupId group) {

@@ -55,9 +55,11 @@ class Sickness {
   void Begin();
   // In small steps, because a sudden delay looks like a death.
   void Delay(uint64_t nanos, uint64_t last);
+  void RestartRecovery();  // with narrow links
   void AllowForBacklog();
   void Check();
   void AllowForNewLead(raft::GroupId group);
+  bool Leads(raft::GroupId group) const;  // the sick server
   bool MayStayWithNarrowLinks(raft::GroupId group) const;
   void WatchLink(int server);
   void TryWrite(raft::GroupId group);

@@ -123,6 +123,13 @@ TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
   EXPECT_GT(checks, 0u);
 }
 
+// One link stays clogged, and the other lets some probes through.
+TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverOnceItsProbesFail) {
+  Options options{.seed = 2482, .seconds = 80};
+  options.with.set(static_cast<size_t>(Fault::kSickServer));
+  EXPECT_GT(Run(options).sick_checks, 0u);
+}
+
 TEST_F(WorldTest, ColdKeysStopNoOtherClient) {
   for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
     Options options{.seed = seed, .seconds = 30};
