@@ -57,7 +57,9 @@ acknowledged write is on the disks of a majority, and reads are linearizable.")
 
 kv739_deb(lib739kv1 lib739kv1 libs "client library of the kv739 key-value store"
   "${about}\n.\nThis is the library that programs in C and C++ are linked with.")
-set(CPACK_DEBIAN_LIB739KV1_PACKAGE_CONTROL_EXTRA ${package}/shlibs ${package}/triggers)
+# A program that is built against this release may call its new functions.
+file(WRITE ${PROJECT_BINARY_DIR}/shlibs "lib739kv 1 lib739kv1 (>= ${PROJECT_VERSION})\n")
+set(CPACK_DEBIAN_LIB739KV1_PACKAGE_CONTROL_EXTRA ${PROJECT_BINARY_DIR}/shlibs ${package}/triggers)
 kv739_deb(lib739kv lib739kv-dev libdevel "client library of the kv739 key-value store (development)"
   "${about}\n.\nHeaders, files for pkg-config and CMake, the gRPC protocol and examples."
   "lib739kv1 (= ${version})")

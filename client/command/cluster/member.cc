@@ -171,18 +171,18 @@ int MemberFile(Context& context) {
     absl::StrAppend(&text, "keep_spares=", file.keep_spares, "\n");
   }
   std::set<std::pair<std::string, uint32_t>> used;
+  std::map<std::string, uint32_t> resp_ports;
+  for (const kv::ServerLine& line : file.servers)
+    resp_ports[line.address.ToString()] = line.resp_port;
+  const size_t listed = resp_ports.size();
   for (const v1::Node& node : map.nodes()) {
     if (node.state() == v1::LEFT) continue;
-    uint32_t resp_port = 0;
-    for (const kv::ServerLine& line : file.servers) {
-      if (line.address.ToString() == node.address()) resp_port = line.resp_port;
-    }
     text += node.address();
     const std::string host =
         node.address().substr(0, node.address().rfind(':'));
     for (auto [name, port] : {std::pair{" metrics=", node.metrics_port()},
                               {" http=", node.http_port()},
-                              {" resp=", resp_port}}) {
+                              {" resp=", resp_ports[node.address()]}}) {
       if (port == 0) continue;
       // An edited file may have given a server the port that the map has here.
       while (!used.emplace(host, port).second) ++port;
@@ -190,6 +190,10 @@ int MemberFile(Context& context) {
     }
     absl::StrAppend(&text, node.zone().empty() ? "" : " zone=", node.zone(),
                     "\n");
+  }
+  if (resp_ports.size() > listed && context.io.err_terminal) {
+    context.io.err << "kv739: note: the present file lacks members; if they "
+                      "use resp= or keep_spares, add that to the new file\n";
   }
   context.Show(text, {{"epoch", cluster.view.epoch}, {"file", text}});
   return kOk;

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "absl/strings/str_cat.h"
 #include "tests/unit/command/fake_cluster.h"
@@ -91,6 +92,23 @@ TEST_F(MemberTest, ListHasPlacesAndStates) {
   EXPECT_THAT(ran.out,
               ContainsRegex(absl::StrCat(
                   At(5), " +0000000000000006 +active +yes +0 learner")));
+}
+
+// Scripts may redirect both streams into the new file.
+TEST_F(MemberTest, FileWarnsOfUnknownRedisPortsOnlyOnATerminal) {
+  Start({kUp, kUp, kUp});
+  const auto warning = [](const std::string& file, bool terminal) {
+    std::istringstream in;
+    std::ostringstream out;
+    std::ostringstream err;
+    Io io{in, out, err, false, false, [](const char*) { return nullptr; }};
+    io.err_terminal = terminal;
+    EXPECT_EQ(command::Run({"-c", file, "member", "file"}, io), kOk);
+    return err.str();
+  };
+  EXPECT_THAT(warning(At(0), true), HasSubstr("resp="));
+  EXPECT_EQ(warning(At(0), false), "");
+  EXPECT_EQ(warning(config_, true), "");
 }
 
 TEST_F(MemberTest, StatusShowsTheChangeUnderWay) {
