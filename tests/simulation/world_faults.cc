@@ -38,7 +38,11 @@ void FaultMaker::Stop() {
 std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
   const Profile& p = world_->profile();
   removals_.EnlargeUncheckedSpares();
-  if (p.has(Fault::kSmallDisks)) small_disks_.EnlargeIfDrainWaits(map);
+  if (p.has(Fault::kSmallDisks)) {
+    small_disks_.EnlargeIf("does not fit elsewhere", map);
+    if (!heavy_writer_.Unfinished().empty())
+      small_disks_.EnlargeIf("is short of disk space", map);
+  }
   // First, because it resumes balancing.
   std::string what = p.has(Fault::kGrowth) ? growth_.Unfinished(map) : "";
   if (std::string open = OpenOperation(map); !open.empty()) return open;

@@ -526,6 +526,10 @@ TEST_F(EndingTest, SmallDisksGetSmallerShares) {
   EXPECT_GT(result.moves_taken, 0u);
 }
 
+TEST_F(EndingTest, AMoveToAFullDiskEndsOnALargerDisk) {
+  EXPECT_GT(Run({.seed = 116004378, .seconds = 60}).heavy_moves, 0u);
+}
+
 TEST_F(EndingTest, ADrainThatNoLongerFitsEndsOnALargerDisk) {
   Options options;
   options.seed = 61060872153712;

@@ -89,10 +89,11 @@ bool SmallDisks::IsTight(raft::NodeId id) const {
          disk->second < server->store().BallastBytes() + kAmpleBytes;
 }
 
-void SmallDisks::EnlargeIfDrainWaits(const kv::ClusterMap& map) {
+void SmallDisks::EnlargeIf(absl::string_view complaint,
+                           const kv::ClusterMap& map) {
   SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
   if (leader == nullptr ||
-      !absl::StrContains(PlannerOf(leader).text, "does not fit elsewhere")) {
+      !absl::StrContains(PlannerOf(leader).text, complaint)) {
     return;
   }
   for (const kv::GroupInfo& group : map.groups) {

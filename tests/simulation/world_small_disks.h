@@ -10,6 +10,7 @@
 
 #include <string>
 
+#include "absl/strings/string_view.h"
 #include "kv/cluster/cluster_map.h"
 
 namespace kv739::world {
@@ -21,8 +22,8 @@ class SmallDisks {
   explicit SmallDisks(World* world) : world_(world) {}
   void Start();
   bool loading() const { return loading_; }
-  // As the planner advises when the data of a draining group no longer fits.
-  void EnlargeIfDrainWaits(const kv::ClusterMap& map);
+  // As an operator does when the planner's status has this complaint.
+  void EnlargeIf(absl::string_view complaint, const kv::ClusterMap& map);
   // Why the groups do not have their final shares; empty if they have.
   std::string Unfinished(const kv::ClusterMap& map);
 
