@@ -526,6 +526,11 @@ TEST_F(EndingTest, SmallDisksGetSmallerShares) {
   EXPECT_GT(result.moves_taken, 0u);
 }
 
+// Neither follower has room for its snapshot, so no delete can be committed.
+TEST_F(EndingTest, AWipedServerAndAFullOneRecoverOnLargerDisks) {
+  EXPECT_GT(Run({.seed = 116005999, .seconds = 60}).writes_on_full_disks, 0u);
+}
+
 TEST_F(EndingTest, AMoveToAFullDiskEndsOnALargerDisk) {
   EXPECT_GT(Run({.seed = 116004378, .seconds = 60}).heavy_moves, 0u);
 }

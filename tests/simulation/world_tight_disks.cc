@@ -48,7 +48,11 @@ class TightDisks : public Workload {
       for (int n = 0; n < kKeys; n += 2) undeleted_.insert(n);
       for (int n = 0; n < kKeys; n += 2) DeleteForGood(n);
     }
-    if (!undeleted_.empty()) return "deletes do not succeed";
+    if (!undeleted_.empty()) {
+      if (IsAnyReplicaEmpty()) EnlargeAndCompare();
+      goals_.clear();
+      return "deletes do not succeed";
+    }
     std::string lagging = EnlargeAndCompare();
     if (!lagging.empty()) return lagging;
     if (!std::exchange(probing_, true)) {
@@ -174,6 +178,18 @@ class TightDisks : public Workload {
         if (replica.group() == group) visit(*server, replica);
       });
     }
+  }
+
+  // A server that has lost its data needs room for a snapshot before it can be
+  // part of the majority that commits a delete.
+  bool IsAnyReplicaEmpty() const {
+    bool empty = false;
+    for (const kv::GroupInfo& group : world_->NewestMap()->groups) {
+      ForEachReplica(group.id, [&](SimServer&, const server::Replica& replica) {
+        empty |= replica.core().last_index() == raft::Index();
+      });
+    }
+    return empty;
   }
 
   bool MajorityLags() const {
