@@ -50,7 +50,7 @@ class TightDisks : public Workload {
     }
     if (!undeleted_.empty()) {
       if (IsAnyReplicaEmpty()) EnlargeAndCompare();
-      goals_.clear();
+      goals_.clear();  // they must include the deletes
       return "deletes do not succeed";
     }
     std::string lagging = EnlargeAndCompare();

@@ -174,7 +174,7 @@ int MemberFile(Context& context) {
   std::map<std::string, uint32_t> resp_ports;
   for (const kv::ServerLine& line : file.servers)
     resp_ports[line.address.ToString()] = line.resp_port;
-  const size_t listed = resp_ports.size();
+  const size_t listed = resp_ports.size();  // the lookups below add the others
   for (const v1::Node& node : map.nodes()) {
     if (node.state() == v1::LEFT) continue;
     text += node.address();
