@@ -22,6 +22,9 @@
 //   the leader                  | the next one finds target and configuration,
 //                               | and continues the waits (wait_times.h)
 //
+// A member that answers, but is too slow to catch up, is treated like one that
+// has not answered since that was found.
+//
 // A group that goes on without a joiner has as many voters as it is to have,
 // with some of the old ones for those that are missing. Only who leaves the
 // cluster goes at once, provided that kSmallestGroup others remain. The target
@@ -115,6 +118,7 @@ struct KeeperStatus {
   bool silent = false;        // `node` has not answered for a while
   uint64_t silent_ticks = 0;  // for how long
   uint64_t silent_seconds = 0;
+  bool too_slow = false;  // `node` cannot catch up with the writers
   // `node` was to join and is not waited for: what can be done without it is.
   bool passed_over = false;
   // In kNoSpare: a connected spare was left out for lack of disk space.
@@ -122,7 +126,8 @@ struct KeeperStatus {
   // The same in all but numbers that change by themselves.
   bool SaysTheSameAs(const KeeperStatus& other) const {
     return state == other.state && node == other.node &&
-           silent == other.silent && passed_over == other.passed_over;
+           silent == other.silent && too_slow == other.too_slow &&
+           passed_over == other.passed_over;
   }
   // For people: "waiting for h:7 to catch up: 93 %".
   std::string Describe() const;
@@ -148,6 +153,9 @@ class GroupKeeper {
     // Whether a replica of the group fits on a spare's disk; none: it does.
     std::function<bool(raft::NodeId)> has_space = {};
     uint64_t other_bytes = 0;  // of replicas that a learner may fetch first
+    // The members that cannot catch up. Their `silent_ticks` in `core` include
+    // the time since that was found.
+    absl::Span<const raft::NodeId> too_slow = {};
   };
 
   explicit GroupKeeper(const KeeperOptions& options)

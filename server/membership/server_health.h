@@ -43,6 +43,7 @@ enum class Ailment : uint8_t {
 struct HealthStats {
   // In the last five minutes, because only a leader can measure it.
   bool slow_disk = false;
+  bool slow_link = false;
   bool cut_off = false;  // from a voter that another server can connect to
   bool shunned = false;  // kUnreachable by several witnesses, unlike some voter
   // The peers that this server cannot connect to, and why.

@@ -131,6 +131,9 @@ struct NamespaceStats {
       false;  // it is sorted, and the index of every group is complete
 };
 
+// What limits the writes of an overloaded group, as its leader sees it.
+enum class Bottleneck : uint8_t { kNone, kCpu, kDisk, kLink };
+
 struct ReplicaStats {
   raft::GroupId group;
   raft::CoreStatus core;
@@ -171,6 +174,9 @@ struct ReplicaStats {
   bool resting = false;  // quiet, and without duties: no work per tick
   // It had data at the start, and no leader has counted on it since.
   bool catching_up = false;
+  Bottleneck overload = Bottleneck::kNone;  // of a leader
+  // Of a leader: the members that cannot catch up with the writers.
+  std::vector<raft::NodeId> too_slow;
 };
 
 // What the owner of a loop counts.
