@@ -142,6 +142,7 @@ void Engine::Begin(const OperationPtr& operation) {
                                         kFirstBackoff, kFirstTryTimeout);
   }
   if (operation->request.IsWrite()) {
+    operation->paced_at = now_;
     BeginWrite(operation);
   } else {
     Send(operation);
@@ -211,6 +212,7 @@ void Engine::Send(const OperationPtr& operation) {
   }
   AddAttempt(operation, *node);
   operation->phase = Phase::kTrying;
+  operation->tried_at = now_;
   operation->lacks_wait =
       !connected_ && operation->request.action == kv::Action::kView;
   operation->probes = operation->request.IsRedisBatch() && !InDoubt(*operation);
@@ -310,7 +312,8 @@ void Engine::OnTimer(const OperationPtr& operation) {
     operation->next_step = now_ + Patience(*operation);
     return ArmNext(operation);
   }
-  if (IsVoting() && !Admits(node)) {  // it has answered, but others have not
+  // It has answered, but others have not; or it is only busy.
+  if ((IsVoting() && !Admits(node)) || IsOnlyQueued(*operation, node)) {
     operation->next_step = now_ + kFirstTryTimeout;
     return ArmNext(operation);
   }
@@ -325,6 +328,16 @@ void Engine::OnTimer(const OperationPtr& operation) {
         std::min(operation->try_timeout * 2, kLastTryTimeout);
   }
   Send(operation);
+}
+
+// A copy would lengthen the queue that the request waits in. But half of its
+// time is kept for another try.
+bool Engine::IsOnlyQueued(const Operation& operation, NodeIndex node) const {
+  return NeedsLeader(operation) &&
+         router_.HasServed(operation.group, node, now_ - kFirstTryTimeout) &&
+         now_ - operation.tried_at <
+             std::min(kLastTryTimeout, operation.deadline - now_) &&
+         !KV739_PLANTED(V5_client_resends_to_a_busy_leader) && !KV739_PLANTED(V6_retries_multiply_the_backlog);
 }
 
 // A slow batch is no reason to leave its server, which answers a retry at once.
@@ -369,6 +382,7 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
   effects_.done.push_back(operation);
   const SessionKey key = operation->identity.key();
   if (operation->identity.session != 0 && !operation->IsCallersSession()) {
+    Measure(*operation);
     ReleaseIdentity(operation);
     PumpWaiting(key);
   }
@@ -638,6 +652,7 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
       out.floor = attempt.operation->request.floor;
     } else if (attempt.identity.session != 0) {
       out.floor = attempt.floor = FloorOf(attempt.identity);
+      out.overloaded = attempt.operation->overloaded;
     }
   }
   return batch;

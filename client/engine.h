@@ -30,7 +30,10 @@
 // kLastBackoff, less up to half by lot. A member that stays silent for
 // kFirstTryTimeout (doubling to kLastTryTimeout, and longer for a request of
 // 1 MiB or more) is left too; its late answer still counts. If requests end
-// sooner, the member's silence is counted across them.
+// sooner, the member's silence is counted across them. A leader that answers
+// other requests of the group is not silent.
+//
+// Writes are paced, and wait in their session (docs/internals/overload.md).
 //
 // Requests go only to servers of the cluster that the engine has adopted
 // (engine_identity.cc). When that cluster is created again, the engine takes
@@ -99,6 +102,7 @@ struct Outgoing {
   Instant deadline = kNever;
   // A Redis batch may be running or done, so its value must be left out.
   bool settles = false;
+  bool overloaded = false;  // its session rejects writes
 };
 
 // A sentence for the program's log; `level` as of lib739kv.h.
@@ -235,15 +239,17 @@ class Engine {
   };
   struct Session {
     SessionTracker tracker;
-    // Writes that wait for the session or for its window: the large ones,
-    // and the small ones, which may overtake them.
-    std::array<std::list<OperationPtr>, 2> waiting;
+    // Its target is less than kFirstTryTimeout. With two writes in each lane, a
+    // slow Redis batch holds up no other.
+    kv::Pacer pacer{{.target = 500 * kMillisecond,
+                     .first_window = 1 << 20,
+                     .least_writes = 2}};
+    // Writes that wait for the session or for its window, by lane.
+    std::array<std::list<OperationPtr>, kv::Pacer::kLanes.size()> waiting;
     OperationPtr opening;
     FullSessions full;
 
-    bool has_waiting() const {
-      return !waiting[0].empty() || !waiting[1].empty();
-    }
+    bool has_waiting() const { return pacer.waiting().total() > 0; }
   };
 
   // The course of one operation (engine.cc).
@@ -282,6 +288,7 @@ class Engine {
   // How long a try may stay without an answer.
   Instant Patience(const Operation& operation) const;
   void OnTimer(const OperationPtr& operation);
+  bool IsOnlyQueued(const Operation& operation, NodeIndex node) const;
   void Probe(const OperationPtr& batch);
   void LeaveSilent(raft::GroupId group, NodeIndex node);
 
@@ -355,6 +362,9 @@ class Engine {
   kv::Sequence FloorOf(const WriteIdentity& identity) const;
   void DropSessions();
   void ReleaseIdentity(const OperationPtr& operation);
+  // The write has ended, and its time counts for the window of its session.
+  void Measure(const Operation& write);
+  bool HasRoom(const Session& session, const Operation& write) const;
   void PumpWaiting(SessionKey key);
   void Identify(const OperationPtr& write, Session* session);
   void Wait(const OperationPtr& operation, Session* session);
@@ -370,6 +380,8 @@ class Engine {
                  const WriteIdentity& identity, kv::Result answer);
   void OnIdentityRefused(const OperationPtr& operation,
                          const WriteIdentity& identity);
+  // False: there is no time left for another try.
+  bool BackOff(const OperationPtr& write);
   void OnWrongGroup(const OperationPtr& operation, NodeIndex node,
                     uint64_t map_epoch);
   void MaybeFetchMap();

@@ -95,7 +95,8 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   operation->answered = true;
   if (answer.code == kv::Code::kOk) {
     // Any replica answers a stale read.
-    if (!operation->request.stale) router_.Succeeded(operation->group, node);
+    if (!operation->request.stale)
+      router_.Succeeded(operation->group, node, now_);
     OnDone(operation, node, std::move(answer));
     return;
   }
@@ -227,6 +228,10 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
       Retry(operation, false);
       return;
     case kv::Code::kOverloaded:
+      if (answer.subcode == kv::Subcode::kBacklog) {
+        router_.Succeeded(operation->group, node, now_);
+        if (!operation->for_engine && !BackOff(operation)) break;
+      }
       // Only the holders of views can make room for another one.
       if (operation->request.action == kv::Action::kView &&
           operation->view == nullptr) {
@@ -300,6 +305,16 @@ void Engine::OnIdentityRefused(const OperationPtr& operation,
   operation->free_tries = 0;
   operation->free_hops = 0;
   Retry(operation, false);
+  if (sessions_.contains(identity.key())) PumpWaiting(identity.key());
+}
+
+// Quick retries would take the leader's time and link. One that is still on its
+// way at the deadline would turn a rejection into an unknown outcome.
+bool Engine::BackOff(const OperationPtr& write) {
+  constexpr Instant kShortest = 100 * kMillisecond;
+  write->backoff =
+      std::clamp(now_ - write->paced_at, kShortest, kFirstTryTimeout);
+  return InDoubt(*write) || write->deadline - now_ > write->backoff + kShortest;
 }
 
 // The group does not serve the slot, or the server is not of the group.

@@ -1,29 +1,36 @@
 // The engine's sessions: one per SessionKey, opened by the first write, its
-// numbers given to writes in the order in which they came, except that small
-// writes overtake large ones.
+// numbers given to writes in the order in which they came, except that urgent
+// and small writes overtake the others.
+#include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "client/engine.h"
+#include "raft/planted.h"
 #include "raft/probe.h"
 
 namespace kv739::client {
 namespace {
 
-uint32_t LargeBytesOf(const Operation& write) {
-  const size_t bytes = write.request.payload().size();
-  return bytes >= kv::kLargeValueBytes ? static_cast<uint32_t>(bytes) : 0;
+// The later pieces of a large transaction hold locks, so they never wait.
+kv::Pacer::Share ShareInSession(const kv::Request& write) {
+  return write.IsOfPieces() && write.extension->pieces > 0
+             ? kv::Pacer::Share{1, kv::Pacer::kUrgent}
+             : kv::Pacer::ShareOf(write);
+}
+
+uint32_t LargeBytesOf(const Operation& write, kv::Pacer::Share share) {
+  return share.lane == kv::Pacer::kLarge
+             ? static_cast<uint32_t>(write.request.payload().size())
+             : 0;
 }
 
 // The write has spent nearly all of its time waiting. If it were sent now, it
 // would most likely end with an unknown outcome.
-bool IsAboutToExpire(Instant waited, Instant left) {
+bool IsAboutToExpire(Instant waited, Instant left, const kv::Pacer& pacer) {
   constexpr int kWaitedPerLeft = 16;
-  return left < waited / kWaitedPerLeft;
-}
-
-// Its list in Session::waiting.
-size_t LaneOf(const Operation& write) {
-  return LargeBytesOf(write) > 0 ? 0 : 1;
+  return left <
+         waited / kWaitedPerLeft + std::min(pacer.latency(), pacer.target());
 }
 
 }  // namespace
@@ -36,29 +43,64 @@ void Engine::BeginWrite(const OperationPtr& operation) {
     return;
   }
   Session* session = &sessions_[operation->session_key()];
-  const uint32_t large_bytes = LargeBytesOf(*operation);
-  if (session->waiting[LaneOf(*operation)].empty() &&
-      session->tracker.CanBegin(large_bytes)) {
+  const kv::Pacer::Lane lane =
+      (operation->share = ShareInSession(operation->request)).lane;
+  if (session->waiting[lane].empty() && HasRoom(*session, *operation)) {
     Identify(operation, session);
     Send(operation);
     return;
   }
-  if (large_bytes > 0 && session->tracker.has_large_writes()) {
+  if (session->pacer.Rejects(lane, (operation->deadline - now_) / 3, now_)) {
+    KV739_PROBE(client_rejects_a_write_for_its_backlog);
+    operation->last_subcode = kv::Subcode::kBacklog;
+    return FinishFailed(
+        operation, kv::Code::kOverloaded,
+        absl::StrCat("group ", operation->group.value(),
+                     " commits fewer writes than this client sends, so the "
+                     "write would wait too long; retry later, or write less"));
+  }
+  if (lane == kv::Pacer::kLarge && session->tracker.is_open()) {
     KV739_PROBE(client_large_write_waits);
   }
   Wait(operation, session);
   if (!session->tracker.is_open()) OpenSession(operation->session_key());
 }
 
+bool Engine::HasRoom(const Session& session, const Operation& write) const {
+  const kv::Pacer::Lane lane = write.share.lane;
+  return session.tracker.CanBegin(LargeBytesOf(write, write.share),
+                                  /*urgent=*/lane == kv::Pacer::kUrgent) &&
+         (session.pacer.HasRoom(lane, now_) ||
+          KV739_PLANTED(V6_retries_multiply_the_backlog) ||
+          KV739_PLANTED(V1_client_sends_all_large_writes));
+}
+
 void Engine::Identify(const OperationPtr& write, Session* session) {
   write->identity = {write->group, session->tracker.session(),
-                     session->tracker.Begin(LargeBytesOf(*write)),
+                     session->tracker.Begin(LargeBytesOf(*write, write->share)),
                      write->session_key().of_batches};
+  session->pacer.Start(write->share);
+  write->paced_at = now_;
+  write->ahead = session->pacer.in_flight().total();
+  write->overloaded = session->pacer.overloaded();
+}
+
+// An outage says nothing about the rate, and neither does a quick rejection.
+void Engine::Measure(const Operation& write) {
+  kv::Pacer& pacer = sessions_.at(write.identity.key()).pacer;
+  const Instant latency = now_ - write.paced_at;
+  if (write.result.ok() || (write.last_subcode == kv::Subcode::kBacklog &&
+                            latency > pacer.target())) {
+    pacer.Measure(
+        write.share, write.ahead, latency, now_,
+        /*retried=*/write.tried_at != write.paced_at || !write.result.ok());
+  }
 }
 
 void Engine::Wait(const OperationPtr& operation, Session* session) {
-  std::list<OperationPtr>& waiting = session->waiting[LaneOf(*operation)];
+  std::list<OperationPtr>& waiting = session->waiting[operation->share.lane];
   operation->waiting = waiting.insert(waiting.end(), operation);
+  session->pacer.Wait(operation->share);
   operation->waiting_since = now_;
   operation->phase = Phase::kWaiting;
   operation->next_step = kNever;
@@ -67,9 +109,9 @@ void Engine::Wait(const OperationPtr& operation, Session* session) {
 
 void Engine::StopWaiting(const OperationPtr& operation) {
   if (operation->phase != Phase::kWaiting) return;
-  sessions_.at(operation->session_key())
-      .waiting[LaneOf(*operation)]
-      .erase(operation->waiting);
+  Session& session = sessions_.at(operation->session_key());
+  session.pacer.Leave(operation->share);
+  session.waiting[operation->share.lane].erase(operation->waiting);
 }
 
 bool Engine::WaitsForWindow(const Operation& operation) {
@@ -165,23 +207,26 @@ void Engine::ReleaseIdentity(const OperationPtr& operation) {
   auto it = sessions_.find(identity.key());
   if (identity.session == 0 || it == sessions_.end()) return;
   it->second.tracker.End(identity.session, identity.sequence);
+  it->second.pacer.End(operation->share);
 }
 
 void Engine::PumpWaiting(SessionKey key) {
   Session& session = sessions_.at(key);
-  if (closed_) return;
-  // Large writes first: small ones could otherwise take every free sequence.
-  for (std::list<OperationPtr>& waiting : session.waiting) {
-    while (!waiting.empty() &&
-           session.tracker.CanBegin(LargeBytesOf(*waiting.front()))) {
+  if (closed_ || !session.has_waiting()) return;
+  // Large writes go before small ones, which could take every free sequence.
+  for (const kv::Pacer::Lane lane :
+       {kv::Pacer::kUrgent, kv::Pacer::kLarge, kv::Pacer::kSmall}) {
+    std::list<OperationPtr>& waiting = session.waiting[lane];
+    while (!waiting.empty() && HasRoom(session, *waiting.front())) {
       const OperationPtr operation = waiting.front();
-      if (LargeBytesOf(*operation) > 0 && session.tracker.has_large_writes() &&
+      if (session.pacer.Drains(now_) &&
           IsAboutToExpire(now_ - operation->waiting_since,
-                          operation->deadline - now_)) {
+                          operation->deadline - now_, session.pacer)) {
+        session.pacer.NoteOverload();
         FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
         continue;
       }
-      waiting.pop_front();
+      StopWaiting(operation);
       operation->phase = Phase::kNew;
       if (const raft::GroupId owner = router_.GroupOf(operation->slot);
           owner != key.group) {

@@ -19,6 +19,7 @@
 #include "client/timer_wheel.h"
 #include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/request/pacer.h"
 #include "kv/request/request.h"
 #include "raft/types.h"
 
@@ -144,6 +145,13 @@ class Operation {
   kv::SlotFunction function = kv::SlotFunction::kHash;  // that has found it
   raft::GroupId group;     // that the current try goes to
   WriteIdentity identity;  // of a write
+  // Of a write in one of the engine's sessions: its part of the window, when it
+  // entered that, and the cost in flight then.
+  kv::Pacer::Share share;
+  Instant paced_at = 0;
+  uint64_t ahead = 0;
+  bool overloaded = false;  // its session was rejecting writes then
+  Instant tried_at = 0;     // of the current try
   // Attempts that are out: sent or queued to be sent.
   absl::InlinedVector<uint64_t, 2> attempts;
   // Attempts that were sent and not refused: while there are any, a write

@@ -333,9 +333,19 @@ void Router::Failed(raft::GroupId group, NodeIndex node, Instant now) {
   if (it != groups_.end()) NextMember(&it->second, node, now);
 }
 
-void Router::Succeeded(raft::GroupId group, NodeIndex node) {
+void Router::Succeeded(raft::GroupId group, NodeIndex node, Instant now) {
   auto it = groups_.find(group);
-  if (it != groups_.end()) it->second.believed = node;
+  if (it == groups_.end()) return;
+  it->second.believed = it->second.served_by = node;
+  it->second.served_at = now;
+}
+
+bool Router::HasServed(raft::GroupId group, NodeIndex node,
+                       Instant since) const {
+  const auto it = groups_.find(group);
+  return it != groups_.end() && it->second.believed == node &&
+         it->second.served_by == node &&
+         it->second.served_at > std::max<Instant>(since, 0);
 }
 
 void Router::NextMember(GroupState* group, NodeIndex failed, Instant now) {

@@ -110,7 +110,9 @@ class Router {
   // It did not answer or cannot serve: the next member is believed in.
   void Failed(raft::GroupId group, NodeIndex node, Instant now);
   // It answered as the leader.
-  void Succeeded(raft::GroupId group, NodeIndex node);
+  void Succeeded(raft::GroupId group, NodeIndex node, Instant now = 0);
+  // Whether it has done so since that time, and is still believed to lead.
+  bool HasServed(raft::GroupId group, NodeIndex node, Instant since) const;
 
   ServerHealth& health(NodeIndex node) { return health_[node]; }
   const ServerHealth& health(NodeIndex node) const { return health_[node]; }
@@ -146,7 +148,9 @@ class Router {
   struct GroupState {
     std::vector<NodeIndex> members;
     NodeIndex believed = 0;
-    size_t turn = 0;  // in `members`, of the last one chosen by turn
+    NodeIndex served_by = 0;
+    Instant served_at = 0;  // 0: never
+    size_t turn = 0;        // in `members`, of the last one chosen by turn
   };
 
   std::optional<NodeIndex> Intern(absl::string_view address);

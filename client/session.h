@@ -3,10 +3,9 @@
 //
 // The server remembers the answers of a session from its floor on and refuses
 // sequences too far above it, so the span of what is out stays below
-// kSessionSpan, half of the server's window. Large values that are out stay
-// below kSessionLargeBytes, half of what the server keeps of old values. So a
-// client that writes faster than the disks waits here, where no attempt can
-// time out and be sent again.
+// kSessionSpan, half of the server's window, and urgent writes may go half as
+// far again. Large values that are out stay below kSessionLargeBytes, half of
+// what the server keeps of old values.
 #ifndef KV739_CLIENT_SESSION_H_
 #define KV739_CLIENT_SESSION_H_
 
@@ -32,12 +31,12 @@ class SessionTracker {
   // here any more.
   void Close();
 
-  bool has_large_writes() const { return large_bytes_ > 0; }
   bool is_open() const { return session_ != 0; }
   kv::SessionId session() const { return session_; }
   // `large_bytes`: the size of the write's value if that is large, or 0.
-  bool CanBegin(uint32_t large_bytes = 0) const {
-    return is_open() && out_.size() < kSessionSpan &&
+  bool CanBegin(uint32_t large_bytes = 0, bool urgent = false) const {
+    return is_open() &&
+           out_.size() < kSessionSpan + (urgent ? kSessionSpan / 2 : 0) &&
            (large_bytes == 0 || large_bytes_ == 0 ||
             large_bytes_ + large_bytes <= kSessionLargeBytes);
   }

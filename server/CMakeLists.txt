@@ -41,7 +41,8 @@ file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc net/*.c
 list(REMOVE_ITEM sources ${admin_sources})
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config> $<TARGET_OBJECTS:kv739_admin_services>)
 kv739_unity(kv739_server MERGE base log os auth net metrics peer
-  UNITS "admission,host" "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,namespace" "request,frontend,native,grpc")
+  UNITS "admission,host" "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,namespace" "request,frontend,native,grpc"
+  APART net/congestion.cc)
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_text kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
   kv739_client_full

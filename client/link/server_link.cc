@@ -211,7 +211,8 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
     sent =
         Send(connection,
              EncodeOperations(batch, Now(), connection->writer.payload()->own(),
-                              connection->server_level));
+                              connection->server_level),
+             std::ranges::any_of(batch, &Outgoing::overloaded));
   }
   if (!sent) return false;  // SendRest() continues
   const std::lock_guard lock(mutex_);
@@ -219,8 +220,9 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
   return std::exchange(connection->more, false) || took_any;
 }
 
-bool ServerLink::Send(Connection* connection, FrameType type) {
-  switch (connection->writer.Send(&connection->stream, type, 0)) {
+bool ServerLink::Send(Connection* connection, FrameType type, bool overloaded) {
+  switch (
+      connection->writer.Send(&connection->stream, type, overloaded ? 1 : 0)) {
     case FrameWriter::Sent::kAll:
       return true;
     case FrameWriter::Sent::kBroken:

@@ -220,6 +220,7 @@ enum class Subcode : uint8_t {
   kConnectionRejected,  // with kDenied: TLS or the credentials were rejected
   kHolderIsBusy,  // with kOverloaded: a long script or its commit has the key
   kCutMustWait,   // with kUnavailable: this is the leader, so ask it again
+  kBacklog,       // with kOverloaded: the write would wait too long in a queue
 };
 
 // Of a get, the item that was read. Of a write, the version that it got, and

@@ -10,11 +10,14 @@
 #include <utility>
 
 #include "kv/format/command.h"
+#include "kv/request/pacer.h"
 #include "kv/request/request.h"
 #include "kv/scan.h"
 #include "server/base/timeline.h"
 
 namespace kv739::server {
+
+class RetryTable;
 
 // The message of kWrongGroup where the group has given the slot away.
 inline constexpr char kSlotNotHere[] = "this group does not own the key's slot";
@@ -39,10 +42,14 @@ struct Operation : kv::Request {
   bool by_session = false;
   bool settles = false;    // a Redis batch that this server is not running
   bool adds_data = false;  // so a full disk rejects it
+  // Its client rejects writes, because too many wait for this server.
+  bool sender_is_overloaded = false;
   // Of transactions and of the entries that replica tasks request.
   bool sets_expiry = false;
-  bool joins_hashes = false;  // kv::Command::joins_hashes, only of IsOwn()
-  uint32_t weight = 1;        // kv::Command::weight
+  bool joins_hashes = false;      // kv::Command::joins_hashes, only of IsOwn()
+  uint32_t weight = 1;            // kv::Command::weight
+  kv::Pacer::Share share;         // of a write, in its leader's window
+  RetryTable* retries = nullptr;  // if it is registered there
   // The disk space that a write holds, and what it needed when it was last
   // measured; see GroupCredit.
   int64_t most_bytes = 0;

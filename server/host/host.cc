@@ -379,6 +379,7 @@ void Host::Impl::OnNodeMessage(raft::NodeId from, NodeMessage message) {
     case NodeMessage::Kind::kUnreachable:
     case NodeMessage::Kind::kObstacle:
     case NodeMessage::Kind::kHealth:
+    case NodeMessage::Kind::kLinkRate:
       health_->OnMessage(from, message);
       return;
     case NodeMessage::Kind::kRoom: {

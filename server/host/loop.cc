@@ -404,7 +404,9 @@ void Loop::GiveWay(Turn& turn) {
   for (Replica* replica : active_) {
     if (replica->TakeSlowDisk()) health_->NoteSlowDisk();
     if (replica->TakeDiskStall()) health_->NoteObstacle();
+    replica->WatchLink(health_, turn);
   }
+  health_->NoteCommitted(std::exchange(context_.committed_cost, 0));
   if (!health_->HasTrouble()) return;
   for (const auto& replica : replicas_) {
     if (!replica->IsLeader()) continue;

@@ -359,6 +359,10 @@ void Loop::AddStats(HostStats* stats) const {
   const uint64_t now = parts_.clock->MonotonicNanos();
   for (const auto& replica : replicas_) {
     stats->replicas.push_back(replica->Stats());
+    Bottleneck& overload = stats->replicas.back().overload;
+    if (overload != Bottleneck::kNone && health_->LinkIsFull()) {
+      overload = Bottleneck::kLink;
+    }
     local_slots_->AddStats(*map, now, &stats->replicas.back());
     stats->replicas.back().log_bytes = parts_.log->log_bytes(replica->group());
     stats->replicas.back().size = sizes_.SizeOf(replica->group(), now);

@@ -1,6 +1,7 @@
 #include "server/membership/server_health.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "kv/base/fields.h"
@@ -13,6 +14,11 @@ namespace {
 constexpr uint64_t kHealthMessageSeconds = 4;  // for which a message holds
 // Longer than the period in which a leader measures its disk.
 constexpr uint64_t kSlowDiskSeconds = 15;
+
+struct LinkRate {
+  uint64_t bytes_per_second = 0;
+  static auto Fields(auto& r) { return std::tie(r.bytes_per_second); }
+};
 
 }  // namespace
 
@@ -40,8 +46,13 @@ void ServerHealth::Tick() {
     std::erase_if(obstacles_, expired);
     std::erase_if(reports_, [&](auto& r) { return r.second.until <= now_; });
     Compare(voters, own);
+    const std::optional<uint64_t> rate = link_.Tick();
     for (auto& [peer, target] : targets_) {
       messages.push_back({peer, {Kind::kHealth, kv::EncodeFields(own)}});
+      if (rate) {
+        messages.push_back(
+            {peer, {Kind::kLinkRate, kv::EncodeFields(LinkRate{*rate})}});
+      }
       if (target.unreachable())
         messages.push_back({peer, {Kind::kUnreachable, ""}});
       if (obstacles_.contains(self_))
@@ -119,6 +130,9 @@ void ServerHealth::OnMessage(raft::NodeId from, const NodeMessage& message) {
     obstacles_[from] = until;
   } else if (message.kind == NodeMessage::Kind::kUnreachable) {
     complaints_[from] = until;
+  } else if (message.kind == NodeMessage::Kind::kLinkRate) {
+    const auto rate = kv::DecodeFields<LinkRate>(message.payload);
+    if (rate) link_.OnPeerRate(from, rate->bytes_per_second);
   } else if (auto report = kv::DecodeFields<Report>(message.payload)) {
     reports_[from] = {report->ailment, std::move(report->reached), until};
   }
@@ -136,9 +150,47 @@ void ServerHealth::NoteSlowDisk() {
       "check the disk");
 }
 
+// One congested connection may have its cause at the other end.
+void ServerHealth::NoteSlowCommits(const std::vector<raft::NodeId>& voters) {
+  size_t connected = 0;
+  size_t congested = 0;
+  for (const raft::NodeId voter : voters) {
+    if (voter == self_ || !transport_->Connected(voter)) continue;
+    ++connected;
+    congested += transport_->IsCongested(voter);
+  }
+  if (2 * congested <= connected) return;
+  const std::lock_guard lock(mutex_);
+  link_.NoteHeldUp();
+}
+
+void ServerHealth::NoteCommitted(uint64_t bytes) {
+  const std::lock_guard lock(mutex_);
+  link_.NoteCommitted(bytes);
+}
+
+void ServerHealth::DropBacklogs(const std::vector<raft::NodeId>& voters) {
+  for (const raft::NodeId voter : voters) {
+    if (voter != self_ && transport_->IsCongested(voter)) {
+      transport_->Reset(voter);
+    }
+  }
+}
+
+bool ServerHealth::HasSlowLink(const std::vector<raft::NodeId>& voters) const {
+  const std::lock_guard lock(mutex_);
+  return link_.IsSlow(voters);
+}
+
+bool ServerHealth::LinkIsFull() const {
+  const std::lock_guard lock(mutex_);
+  return link_.is_full();
+}
+
 bool ServerHealth::HasTrouble() const {
   const std::lock_guard lock(mutex_);
-  return !complaints_.empty() || slow_disk_until_ > now_ || cut_off_;
+  return !complaints_.empty() || slow_disk_until_ > now_ || cut_off_ ||
+         link_.IsSlow({});
 }
 
 Ailment ServerHealth::OwnAilment(
@@ -156,7 +208,8 @@ Ailment ServerHealth::OwnAilment(
   if (complaining > 0 && 2 * reaching <= voters.size())
     return Ailment::kUnreachable;
   if (slow_disk_until_ > now_) return Ailment::kSlowDisk;
-  return cut_off_ || complaining > 1 ? Ailment::kCutOff : Ailment::kNone;
+  return cut_off_ || complaining > 1 || link_.IsSlow(voters) ? Ailment::kCutOff
+                                                             : Ailment::kNone;
 }
 
 void ServerHealth::NoteObstacle() {
@@ -170,7 +223,8 @@ Ailment ServerHealth::AilmentOf(raft::NodeId peer) const {
   Ailment seen = obstacles_.contains(peer) ? Ailment::kRecent : Ailment::kNone;
   if (KV739_PLANTED(I6_one_witness_deposes))
     return seen == Ailment::kRecent ? Ailment::kUnreachable : seen;
-  if (targets_.contains(peer) && targets_.at(peer).failures > 0)
+  if ((targets_.contains(peer) && targets_.at(peer).failures > 0) ||
+      !link_.MayBeFaster(peer))
     seen = Ailment::kCutOff;
   if (!reports_.contains(peer)) return seen;
   return std::max(seen, reports_.at(peer).ailment);
@@ -181,6 +235,7 @@ HealthStats ServerHealth::Stats() const {
   HealthStats stats{.cut_off = cut_off_, .shunned = shunned_};
   const uint64_t until = slow_disk_until_ + kObstacleSeconds - kSlowDiskSeconds;
   stats.slow_disk = slow_disk_until_ != 0 && until > now_;
+  stats.slow_link = link_.WasSlow();
   for (const auto& [peer, target] : targets_) {
     if (target.unreachable()) stats.unreachable[peer] = target.why;
   }

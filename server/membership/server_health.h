@@ -1,5 +1,5 @@
 // Ranks servers as leaders by what Raft does not notice: their heartbeats work,
-// but new connections fail or their disk is slow.
+// but new connections fail, or their disk or their link is slow.
 //
 // Each server regularly connects to the voters of its groups as a client, and
 // complains to those that it cannot connect to. A failed probe does not show
@@ -23,6 +23,7 @@
 
 #include "absl/status/status.h"
 #include "raft/types.h"
+#include "server/membership/link_watch.h"
 #include "server/membership/map_holder.h"
 #include "server/membership/node_pulse.h"
 #include "server/peer/transport.h"
@@ -33,7 +34,8 @@ namespace kv739::server {
 enum class Ailment : uint8_t {
   kNone,
   kRecent,  // it had to hand over in the last five minutes
-  kCutOff,  // from some voters, but a majority can connect to it
+  // From some voters, but a majority can connect to it; or its link is slow.
+  kCutOff,
   kSlowDisk,
   kLowDisk,      // see NodeConditions
   kUnreachable,  // no majority can connect to it
@@ -61,14 +63,24 @@ class ServerHealth : public std::enable_shared_from_this<ServerHealth> {
       : self_(self), maps_(maps), transport_(transport), pulse_(pulse) {}
 
   void Tick();  // once a second
-  // kUnreachable, kObstacle or kHealth.
+  // kUnreachable, kObstacle, kHealth or kLinkRate.
   void OnMessage(raft::NodeId from, const NodeMessage& message);
   // As raft::Core::TakeSlowDisk() has found.
   void NoteSlowDisk();
   void NoteObstacle();  // gives this server the ailment kRecent
+  // Once a second each: a group that this server leads commits slowly; and how
+  // much the leaders of one loop have committed.
+  void NoteSlowCommits(const std::vector<raft::NodeId>& voters);
+  void NoteCommitted(uint64_t bytes);
+  // Resets the congested connections to these voters, so that they miss their
+  // leader at once, and not only when its queued messages have arrived.
+  void DropBacklogs(const std::vector<raft::NodeId>& voters);
 
   // Of this server, as the leader of these voters. It is never kRecent.
   Ailment OwnAilment(const std::vector<raft::NodeId>& voters) const;
+  // As LinkWatch::IsSlow() and is_full().
+  bool HasSlowLink(const std::vector<raft::NodeId>& voters) const;
+  bool LinkIsFull() const;
   // False if OwnAilment() is kNone for all voters.
   bool HasTrouble() const;
   Ailment AilmentOf(raft::NodeId peer) const;
@@ -108,6 +120,7 @@ class ServerHealth : public std::enable_shared_from_this<ServerHealth> {
   Deadlines complaints_;  // of peers that cannot connect to this server
   Deadlines obstacles_;   // this server may be one of them
   uint64_t slow_disk_until_ = 0;
+  LinkWatch link_;
   bool cut_off_ = false;  // these two as in HealthStats
   bool shunned_ = false;
 };

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/types.h"
 #include "server/log/logging.h"
+#include "server/net/congestion.h"
 #include "server/os/local_address.h"
 #include "server/peer/message_codec.h"
 
@@ -34,7 +35,7 @@ uint64_t Nanos(absl::Duration duration) {
 
 bool IsNodeMessageKind(uint32_t kind) {
   return kind >= static_cast<uint32_t>(NodeMessage::Kind::kMap) &&
-         kind <= static_cast<uint32_t>(NodeMessage::Kind::kHealth);
+         kind <= static_cast<uint32_t>(NodeMessage::Kind::kLinkRate);
 }
 
 // A batch without messages.
@@ -443,6 +444,11 @@ void PeerConnection::Announce(bool anyway) {
   if (closed_ || !HasRoom(frame.size())) return;
   if (!anyway && said_epoch_ == map_epoch_->load()) return;
   Put(FrameType::kBatch, &frame, 0, false);
+}
+
+bool PeerConnection::IsCongested() {
+  const std::lock_guard lock(mutex_);
+  return !closed_ && IsPathCongested(stream_.fd());
 }
 
 // An entry that exceeds the whole queue must get through too.

@@ -12,6 +12,7 @@
 #include "kv/base/types.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
+#include "server/net/congestion.h"
 #include "server/net/tcp_options.h"
 #include "server/os/local_address.h"
 #include "server/peer/connect_timeouts.h"
@@ -721,6 +722,22 @@ void TcpTransport::CheckOffer(std::string address, uint64_t process,
                  [this, id = link->id()](const absl::Status&) {
                    checking_offers_.erase(id);
                  });
+  });
+}
+
+bool TcpTransport::IsCongested(raft::NodeId peer) const {
+  const std::shared_ptr<PeerLink> link = Find(peer);
+  const auto connection = link == nullptr ? nullptr : link->Connection();
+  return connection != nullptr && connection->IsCongested();
+}
+
+void TcpTransport::Reset(raft::NodeId peer) {
+  poller_->Post([this, peer] {
+    const std::shared_ptr<PeerLink> link = Find(peer);
+    const auto connection = link == nullptr ? nullptr : link->Connection();
+    if (connection == nullptr) return;
+    ResetOnClose(connection->fd());
+    connection->End(absl::AbortedError("its backlog would delay an election"));
   });
 }
 

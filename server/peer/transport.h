@@ -45,6 +45,7 @@ struct NodeMessage {
     kUnreachable = 17,  // the sender cannot connect to the receiver
     kObstacle = 18,     // the sender recently had to hand over
     kHealth = 19,       // the sender's ailment, and whom it can connect to
+    kLinkRate = 20,     // what the sender has committed over a full link
   };
   Kind kind = Kind::kMap;
   std::string payload;
@@ -80,6 +81,11 @@ class Transport {
   // transport stops first. Any thread.
   using ProbeDone = absl::AnyInvocable<void(absl::Status)>;
   virtual void Probe(raft::NodeId /*peer*/, ProbeDone /*done*/) {}
+  // Whether messages to or from the peer now queue in the network. Any thread.
+  virtual bool IsCongested(raft::NodeId /*peer*/) const { return false; }
+  // Ends the connection, and discards what has not arrived. Never blocks, and
+  // calls no PeerHandler. Any thread.
+  virtual void Reset(raft::NodeId /*peer*/) {}
 };
 
 class PeerHandler {

@@ -1,6 +1,6 @@
-// Paces a leader's writes of large values, so that a small write finds few
-// bytes ahead of it in the WAL and on the way to the followers. Those beyond a
-// window wait here, oldest first.
+// Sizes the window for a leader's writes of large values, so that a small write
+// finds few bytes ahead of it in the WAL and on the way to the followers. Those
+// beyond it wait in the WriteBacklog.
 //
 // Owned by the replica, with the loop.
 #ifndef KV739_SERVER_REPLICA_LARGE_WRITES_H_
@@ -9,10 +9,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
-#include <deque>
-#include <utility>
 
-#include "absl/types/span.h"
 #include "kv/base/types.h"
 #include "server/base/operation.h"
 
@@ -46,22 +43,7 @@ class LargeWrites {
  public:
   explicit LargeWrites(ServerWrites* server) : server_(*server) {}
   LargeWrites(LargeWrites&&) = delete;
-  ~LargeWrites() { server_.large_bytes -= proposed_.bytes; }
-
-  // The bytes that a write counts for; 0 if it is not paced.
-  static uint32_t BytesOf(const Operation& write) {
-    const bool paced = write.value.size() >= kv::kLargeValueBytes &&
-                       !write.IsOwn() && !write.IsTransaction();
-    return paced ? static_cast<uint32_t>(write.value.size()) : 0;
-  }
-
-  // No large write waits or is in flight.
-  bool idle() const { return numbers_.empty(); }
-  uint64_t waiting_bytes() const { return waiting_bytes_; }
-  // The writes that were counted from the oldest unfinished large one on.
-  uint64_t writes_since_oldest() const {
-    return idle() ? 0 : writes_ - numbers_.front() + 1;
-  }
+  ~LargeWrites() { server_.large_bytes -= bytes_; }
 
   // This group's part of the bytes that may be in flight to a follower. Beside
   // small writes, the server has one window, which is little more than what is
@@ -73,57 +55,29 @@ class LargeWrites {
     const uint64_t window =
         std::clamp(replication_micros_ * kBytesPerMicro,
                    in_flight_bytes / kShareNear, in_flight_bytes / kShareFar);
-    const uint64_t others = server_.large_bytes - proposed_.bytes;
+    const uint64_t others = server_.large_bytes - bytes_;
     return window > others ? window - others : 1;
   }
 
-  // Call it for every write, large or not, before Add(). Every client opens a
+  // Call it for every write, large or not. Every client opens a
   // session first, which says nothing about the size of its values.
   void CountWrite(const Operation& write, uint64_t now_nanos) {
-    ++writes_;
     if (write.payload().size() < kv::kLargeValueBytes &&
         write.action != kv::Action::kOpenSession) {
       server_.NoteSmall(now_nanos);
     }
   }
-  void Add(Operation&& write) {
-    numbers_.push_back(writes_);
-    waiting_bytes_ += BytesOf(write);
-    waiting_.push_back(std::move(write));
-  }
-  // Passes writes to `release` until `window` bytes are proposed or about to
-  // be. `queued` are the writes that are about to be. `release` returns false
-  // if it has rejected the write.
-  template <typename Release>
-  void ReleaseUpTo(uint64_t window, absl::Span<const Operation> queued,
-                   Release release) {
-    Load load = proposed_;
-    for (const Operation& write : queued) load.Add(BytesOf(write));
-    while (!waiting_.empty() && load.bytes < window) {
-      Operation write = std::move(waiting_.front());
-      waiting_.pop_front();
-      const uint32_t bytes = BytesOf(write);
-      waiting_bytes_ -= bytes;
-      if (release(std::move(write))) load.Add(bytes);
-    }
-    while (numbers_.size() > load.writes + waiting_.size()) {
-      numbers_.pop_front();
-    }
-  }
 
-  // With the BytesOf() of every write.
-  void Proposed(uint32_t bytes) {
-    if (bytes == 0) return;
-    proposed_.Add(bytes);
+  void Started(uint32_t bytes) {
+    bytes_ += bytes;
     server_.large_bytes += bytes;
   }
-  void Answered(uint32_t bytes, const Timeline& timeline) {
-    if (bytes == 0) return;
-    proposed_.bytes -= bytes;
-    --proposed_.writes;
+  void Ended(uint32_t bytes) {
+    bytes_ -= bytes;
     server_.large_bytes -= bytes;
-    const uint64_t micros =
-        timeline.Until(0)[static_cast<size_t>(Phase::kReplication)];
+  }
+  // A large write has waited this long for followers after the sync.
+  void Replicated(uint64_t micros) {
     replication_micros_ = (7 * replication_micros_ + micros) / 8;
   }
 
@@ -133,22 +87,9 @@ class LargeWrites {
   static constexpr uint64_t kShareNear = 64;
   static constexpr uint64_t kBytesPerMicro = 100;  // of about a gigabit link
 
-  struct Load {
-    uint64_t bytes = 0;
-    uint64_t writes = 0;
-    void Add(uint32_t write_bytes) {
-      bytes += write_bytes;
-      writes += write_bytes > 0 ? 1 : 0;
-    }
-  };
-
   ServerWrites& server_;
-  std::deque<Operation> waiting_;
-  uint64_t waiting_bytes_ = 0;
-  Load proposed_;
-  uint64_t writes_ = 0;
+  uint64_t bytes_ = 0;               // of this group's large writes in flight
   uint64_t replication_micros_ = 0;  // mean wait for followers after the sync
-  std::deque<uint64_t> numbers_;     // writes_ at each unfinished large write
 };
 
 // Slows the large writes of a loop to 2 MB/s, while the compactions of a voter

@@ -11,6 +11,7 @@
 #include "server/membership/node_conditions.h"
 #include "server/membership/recovery_guard.h"
 #include "server/replica/large_writes.h"
+#include "server/replica/retry_table.h"
 #include "server/replica/snapshot/snapshot_context.h"
 
 namespace kv739::server {
@@ -23,10 +24,12 @@ struct LoopContext {
   Background* fetchers = nullptr;
   kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
   BacklogPace backlog_pace;
+  RetryTable retries;
   ServerWrites* server_writes = nullptr;
   // What this loop's leaders have proposed for clients.
   uint64_t written_keys = 0;
   uint64_t written_bytes = 0;
+  uint64_t committed_cost = 0;  // by them in this second; see kv::Pacer
   std::function<void(raft::NodeId, NodeMessage)> send;  // also to this server
   std::atomic<int> optional_jobs{0};  // see TaskPort::Priority
 

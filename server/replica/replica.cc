@@ -112,9 +112,8 @@ void Replica::Request(Operation&& operation, Turn& turn) {
     return;
   }
   if (apply_stalled_) {
-    context_.Refuse(operation, kv::Code::kOverloaded,
-                    "the store must flush data first", turn);
-    return;
+    return writes_.RejectForStore(operation, "the store must flush data first",
+                                  turn);
   }
   if (operation.IsRedisBatch() && !OfferBatch(&operation, turn)) return;
   writes_.Add(std::move(operation), turn);
@@ -282,6 +281,17 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
   if (best != nullptr) core_->TransferLeadership(best->id).IgnoreError();
 }
 
+void Replica::WatchLink(ServerHealth* health, const Turn& turn) {
+  const WriteBacklog& backlog = writes_.backlog();
+  if (!core_->IsLeader() || !backlog.CommitsAreSlow(turn)) return;
+  // A snapshot fills the link too, and another leader would start it again.
+  if (snapshots_->held_log().in_use() &&
+      backlog.Overload(turn.now_nanos) == Bottleneck::kNone) {
+    return;
+  }
+  health->NoteSlowCommits(machine_->configuration().voters);
+}
+
 void Replica::GiveWay(ServerHealth* health,
                       absl::FunctionRef<Ailment(raft::NodeId)> ailment_of) {
   raft::CoreStatus status = core_->Status();
@@ -301,13 +311,18 @@ void Replica::GiveWay(ServerHealth* health,
     return !giving_way_.begun() && ailment_of(peer.id) > best;
   });
   // A transfer cannot end in time on a very slow link, but an election can.
-  if (own == Ailment::kUnreachable && giving_way_.begun() &&
-      2 * status.peers.size() > status.configuration.voters.size())
+  const std::vector<raft::NodeId>& voters = status.configuration.voters;
+  const bool slow_link = health->HasSlowLink(voters);
+  if ((own == Ailment::kUnreachable || slow_link) && giving_way_.begun() &&
+      2 * status.peers.size() > voters.size()) {
+    health->DropBacklogs(voters);
     return core_->Resign();
+  }
   const raft::NodeId target = giving_way_.Next(status, context_.ticks);
   if (!target || !core_->TransferLeadership(target).ok()) return;
   LogWarn(EventType::kLeader, group_, ": transferring leadership to ", target,
           own == Ailment::kSlowDisk ? ", because this server's disk is slow"
+          : slow_link ? ", because this server's link holds up commits"
           : own == Ailment::kCutOff
               ? ", because this server is cut off from some voters"
               : ", because other servers cannot connect to this one");
@@ -558,6 +573,8 @@ ReplicaStats Replica::Stats() const {
   }
   if (core_->IsLeader()) {
     stats.keeper = keeper_.status();
+    stats.overload =
+        writes_.backlog().Overload(context_.clock->MonotonicNanos());
     if (group_ == kv::kDirectoryGroup) stats.planner = planner_.status();
   }
   for (const auto& task : tasks_) task->AddStats(&stats);

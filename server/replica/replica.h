@@ -85,6 +85,8 @@ class Replica {
   LeaderBalance::Group BalanceView() const;
   bool TakeSlowDisk() { return core_->TakeSlowDisk(); }
   bool TakeDiskStall() { return core_->TakeDiskStall(); }
+  // Once a second: tells `health` if the commits of a leader are slow.
+  void WatchLink(ServerHealth* health, const Turn& turn);
   // Of a leader, once a second while its server has trouble: hands over to the
   // voter with the least ailment, if that is less than its own.
   void GiveWay(ServerHealth* health,

@@ -7,11 +7,16 @@
 #include "raft/planted.h"
 #include "server/log/slow_log.h"
 #include "server/replica/replica_task.h"
+#include "server/replica/retry_table.h"
 
 namespace kv739::server {
 
 void Turn::Answer(Operation& operation, kv::Result reply) {
   KV739_KV_CHECK(operation.sink != nullptr, "a request is answered twice");
+  if (operation.retries != nullptr) {
+    std::exchange(operation.retries, nullptr)
+        ->OnAnswer(operation, reply, *this);
+  }
   reply.tag = operation.tag;
   if (operation.IsOwn()) [[unlikely]] {
     return std::exchange(operation.sink, nullptr)->Deliver(std::move(reply));

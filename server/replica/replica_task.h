@@ -95,6 +95,7 @@ class TaskContext {
   // For the clients' requests that the task has taken.
   void Answer(Operation& request, kv::Result result);
   kv::Result NotLeader(const Operation& request) const;
+  void Pace(Operation write);  // as Enqueue(), but it may wait in the backlog
   void Enqueue(Operation write);   // to be proposed, without further checks
   void ScanAgain(Operation scan);  // it need not be confirmed again
   void ReadView(Operation read, std::shared_ptr<const kv::View> view,

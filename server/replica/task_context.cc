@@ -160,6 +160,11 @@ void TaskContext::Enqueue(Operation write) {
   shared_.tasks_requested = true;
 }
 
+void TaskContext::Pace(Operation write) {
+  writes().Pace(std::move(write));
+  shared_.tasks_requested = true;
+}
+
 void TaskContext::ScanAgain(Operation scan) {
   scan.Enter(Phase::kQueue, turn().now_nanos);
   replica_.reads_.AddConfirmed(std::move(scan));
@@ -260,9 +265,10 @@ void TaskContext::Rebuild(std::string why, bool only_from_leader) {
 void TaskContext::GoAstray() { snapshots().GoAstray(shared_.loop->turn()); }
 
 size_t TaskContext::writes_in_flight() const {
-  size_t count = writes().size();
+  size_t count = writes().size() + writes().backlog().size();
   for (const auto& task : replica_.tasks_) count += task->OpenWrites();
-  return std::max<size_t>(count, writes().writes_since_oldest_large());
+  return std::max<size_t>(count,
+                          writes().backlog().writes_since_oldest_large());
 }
 
 kv::UsageTracker& TaskContext::usage() { return replica_.machine_->usage(); }

@@ -30,6 +30,7 @@ bool PassesPause(const Operation& write) {
 // ---- on arrival ----
 
 void WriteQueue::Add(Operation&& write, Turn& turn) {
+  if (replica_.loop->retries.Join(&write, turn)) return;
   const size_t limit = replica_.options.max_pending_proposals;
   if (size() + first_sessions_.size() + starved_.size() >= limit) {
     return replica_.Refuse(
@@ -47,8 +48,7 @@ void WriteQueue::Add(Operation&& write, Turn& turn) {
           replica_.machine->configuration().voters,
           [&](raft::NodeId voter) { return conditions.HasBacklog(voter); }) &&
       !replica_.loop->backlog_pace.Admits(write, turn.now_nanos)) {
-    return replica_.Refuse(write, kv::Code::kOverloaded, BacklogPace::kSlowed,
-                           turn);
+    return RejectForStore(write, BacklogPace::kSlowed, turn);
   }
   if (expiry_.Rejects(write)) {
     return replica_.Refuse(write, kv::Code::kOverloaded, ExpiryGate::kBacklog,
@@ -58,6 +58,11 @@ void WriteQueue::Add(Operation&& write, Turn& turn) {
     if (gate->Intercept(&write)) return;
   }
   Admit(std::move(write));
+}
+
+void WriteQueue::RejectForStore(Operation& write, std::string why, Turn& turn) {
+  backlog_.NoteSlowStore(turn);
+  replica_.Refuse(write, kv::Code::kOverloaded, std::move(why), turn);
 }
 
 void WriteQueue::AddGate(WriteGate* gate) {
@@ -79,7 +84,7 @@ void WriteQueue::Readmit(Operation write) {
 }
 
 bool WriteQueue::idle() const {
-  return size() == 0 && first_sessions_.empty() && large_.idle() &&
+  return size() == 0 && first_sessions_.empty() && backlog_.empty() &&
          starved_.empty() && absl::c_none_of(gates_, [](const WriteGate* gate) {
            return gate->MayHold();
          });
@@ -87,24 +92,23 @@ bool WriteQueue::idle() const {
 
 void WriteQueue::Admit(Operation&& write) {
   Turn& turn = replica_.loop->turn();
-  large_.CountWrite(write, turn.now_nanos);
-  if (LargeWrites::BytesOf(write) > 0) {
-    if (large_.waiting_bytes() >= replica_.options.raft.max_uncommitted_bytes) {
-      KV739_PROBE(server_rejects_a_large_write);
-      return replica_.Refuse(
-          write, kv::Code::kOverloaded,
-          absl::StrCat("more than ",
-                       replica_.options.raft.max_uncommitted_bytes,
-                       " bytes of large values are queued in this "
-                       "group; retry later"),
-          turn);
-    }
-    write.Enter(Phase::kQueue, turn.now_nanos);
-    return large_.Add(std::move(write));
+  backlog_.Count(write, turn);
+  if (!write.IsTransaction()) return Pace(std::move(write));
+  // Before any work is spent on it. A holder has done most of its work.
+  if (write.reserve() == kv::Extension::Reserve::kNo &&
+      backlog_.RejectIfFull(write, turn)) {
+    return;
   }
-  if (!write.IsTransaction()) return Enqueue(std::move(write));
   write.Enter(Phase::kTransaction, turn.now_nanos);
   replica_.transactions->OnRequest(std::move(write));
+}
+
+// Admin calls never wait, and neither does what settles a Redis batch.
+void WriteQueue::Pace(Operation&& write) {
+  const bool waits = (write.IsWrite() && !write.IsRedisBatch()) ||
+                     write.action == kv::Action::kOpenSession;
+  if (waits && backlog_.Hold(&write, replica_.loop->turn())) return;
+  Enqueue(std::move(write));
 }
 
 void WriteQueue::Enqueue(Operation&& write) {
@@ -116,22 +120,14 @@ void WriteQueue::Enqueue(Operation&& write) {
 void WriteQueue::Request(Operation&& write) {
   if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
   ++enqueued_;
+  if (write.share.cost == 0) write.share.cost = kv::Pacer::ShareOf(write).cost;
+  backlog_.Start(write.share, replica_.loop->turn());
   requested_.Add(std::move(write));
 }
 
-void WriteQueue::ReleaseLarge(bool all, Turn& turn) {
-  if (KV739_PLANTED(V1_leader_proposes_all_large_writes)) all = true;
-  const uint64_t window =
-      large_.Window(std::min(replica_.options.raft.max_inflight_bytes,
-                             replica_.options.raft.max_uncommitted_bytes),
-                    turn.now_nanos);
-  large_.ReleaseUpTo(
-      all ? UINT64_MAX : window - std::min(window, starved_bytes_),
-      requested_.waiting(), [&](Operation&& write) {
-        if (turn.RefuseIfLate(write)) return false;
-        Enqueue(std::move(write));
-        return true;
-      });
+void WriteQueue::ReleaseBacklog(bool all, Turn& turn) {
+  backlog_.Release(all, starved_bytes_, turn,
+                   [this](Operation&& write) { Enqueue(std::move(write)); });
 }
 
 // The state may know of the level before this node's map does.
@@ -241,7 +237,10 @@ void WriteQueue::Propose(Turn& turn) {
       paused ? requested_.TakeIf(PassesPause)
              : requested_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);
   int64_t held = 0;
-  for (const Operation& write : writes) held += write.most_bytes;
+  for (const Operation& write : writes) {
+    held += write.most_bytes;
+    backlog_.End(write.share);  // it starts again if it is proposed
+  }
   const absl::Cleanup settle = [&] { credit_.Settle(held); };
   if (paused) [[unlikely]] {
     if (!requested_.empty() && !KV739_PLANTED(B4_pause_never_ends)) {
@@ -289,20 +288,23 @@ void WriteQueue::Propose(Turn& turn) {
   for (Operation& operation : writes) {
     operation.Enter(wait_, wait_since_nanos_);
     operation.Enter(Phase::kDisk, turn.now_nanos);
-    const uint32_t paced_bytes = LargeWrites::BytesOf(operation);
-    large_.Proposed(paced_bytes);
+    backlog_.Start(operation.share, turn);
+    in_flight_cost_ += operation.share.cost;
     if (!operation.IsOwn()) {
       replica_.loop->written_keys += operation.weight;
       replica_.loop->written_bytes += operation.payload().size();
     }
     in_flight_.push_back(InFlight{
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
-        operation.deadline_nanos, operation.map_epoch, operation.session != 0,
-        operation.extension != nullptr, operation.adds_data, paced_bytes,
-        std::move(operation.sink), std::move(operation.key),
+        operation.deadline_nanos, operation.map_epoch, operation.session,
+        operation.sequence, operation.retries, operation.extension != nullptr,
+        operation.adds_data, operation.share, std::move(operation.sink),
+        std::move(operation.key),
         static_cast<uint32_t>(operation.payload().size()), operation.timeline});
     ++at.index;
   }
+  in_flight_.back().proposed_nanos = turn.now_nanos;
+  in_flight_.back().ahead = in_flight_cost_;
   if (requested_.empty()) NoteWait(Phase::kQueue, turn.now_nanos);
   gathered_.Proposed(writes.size(), turn.now_nanos);
 }

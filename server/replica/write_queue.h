@@ -1,7 +1,7 @@
 // A leader's writes, from their arrival to their results. On arrival a write
-// passes the gates of first sessions, expiry, the tasks and large values;
-// before it is proposed, those of disk space, backup pauses, batching and
-// expiry. A gate passes, holds or rejects it.
+// passes the gates of retries, first sessions, expiry, the tasks and the
+// backlog; before it is proposed, those of disk space, backup pauses, batching
+// and expiry. A gate passes, holds or rejects it.
 #ifndef KV739_SERVER_REPLICA_WRITE_QUEUE_H_
 #define KV739_SERVER_REPLICA_WRITE_QUEUE_H_
 
@@ -18,12 +18,12 @@
 #include "kv/hybrid_clock.h"
 #include "server/replica/expiry_gate.h"
 #include "server/replica/group_credit.h"
-#include "server/replica/large_writes.h"
 #include "server/replica/loop_context.h"
 #include "server/replica/old_values.h"
 #include "server/replica/operation_queue.h"
 #include "server/replica/replica_context.h"
 #include "server/replica/session_numbers.h"
+#include "server/replica/write_backlog.h"
 #include "server/replica/write_gathering.h"
 
 namespace kv739::server {
@@ -49,6 +49,7 @@ class WriteQueue {
   explicit WriteQueue(ReplicaContext* replica)
       : replica_(*replica),
         expiry_(replica),
+        backlog_(replica),
         credit_(replica),
         gathered_(replica->options.gather_from) {
     ObserveVersions();
@@ -62,11 +63,11 @@ class WriteQueue {
     return std::exchange(first_sessions_, {});
   }
   void ReleaseHeld(bool all);
-  // Passes on those that now fit the disk and the window of large values, or
-  // `all`. True if there were any.
+  // Passes on those that now fit the disk and the window, or `all`. True
+  // if there were any.
   bool ReleaseFitting(bool all, Turn& turn) {
     const size_t before = requested_.size();
-    if (!large_.idle()) ReleaseLarge(all, turn);
+    if (!backlog_.empty()) ReleaseBacklog(all, turn);
     if (!starved_.empty()) ReleaseStarved(all, turn);
     return requested_.size() > before;
   }
@@ -101,14 +102,15 @@ class WriteQueue {
   size_t in_flight() const { return in_flight_.size(); }
   size_t size() const { return in_flight_.size() + requested_.size(); }
   uint64_t enqueued() const { return enqueued_; }  // ever; size() are left
-  uint64_t writes_since_oldest_large() const {
-    return large_.writes_since_oldest();
-  }
+  const WriteBacklog& backlog() const { return backlog_; }
+  // Rejects a write because the store is behind.
+  void RejectForStore(Operation& write, std::string why, Turn& turn);
 
   // ---- for tasks ----
   void AddGate(WriteGate* gate);
   void RemoveGate(WriteGate* gate) { std::erase(gates_, gate); }
   void Readmit(Operation write);    // that a gate has held
+  void Pace(Operation&& write);     // past all gates but the backlog
   void Enqueue(Operation&& write);  // past all gates of its arrival
   // Without a result, and past all gates. It fails instead of waiting for
   // space.
@@ -132,15 +134,21 @@ class WriteQueue {
     uint64_t start_nanos;
     uint64_t deadline_nanos;
     uint64_t map_epoch;  // for a write that meets an intent and is repeated
-    bool of_session;
+    kv::SessionId session;
+    kv::Sequence sequence;
+    RetryTable* retries;
     bool extended;
     bool adds_data;
-    uint32_t paced_bytes;  // LargeWrites::BytesOf()
+    kv::Pacer::Share share;
     std::shared_ptr<ReplySink> sink;
     // For the log of slow requests.
     std::string key;
     uint32_t value_bytes;
     Timeline timeline;
+    // Only of the last write of a proposal: its time, and the cost that was
+    // proposed and unanswered then.
+    uint64_t proposed_nanos = 0;
+    uint64_t ahead = 0;
   };
 
   // Whether commands name their caller, and sessions get random numbers.
@@ -148,7 +156,7 @@ class WriteQueue {
   // A new cluster opens no session until they do, if that is soon.
   bool HoldsFirstSession() const;
   void Admit(Operation&& write);
-  void ReleaseLarge(bool all, Turn& turn);
+  void ReleaseBacklog(bool all, Turn& turn);
   // ---- write_space.cc ----
   bool RefuseIfFull(Operation& write, Turn& turn);
   // False: it has rejected the write, or lets it wait.
@@ -175,7 +183,7 @@ class WriteQueue {
   uint64_t leads_since_ = 0;               // in ticks
   ExpiryGate expiry_;
   std::vector<WriteGate*> gates_;  // normally none
-  LargeWrites large_{replica_.loop->server_writes};
+  WriteBacklog backlog_;
   GroupCredit credit_;
   std::list<Operation> starved_;  // they wait for disk space, oldest first
   uint64_t starved_bytes_ = 0;
@@ -194,6 +202,7 @@ class WriteQueue {
   OldValues old_values_;
   SessionNumbers session_numbers_;
   std::deque<InFlight> in_flight_;  // by index
+  uint64_t in_flight_cost_ = 0;
 
   // For the log of slow requests.
   Phase wait_ = Phase::kQueue;

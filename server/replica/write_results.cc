@@ -125,8 +125,10 @@ void JoinHashesOfWrite(const kv::StateReader& machine, const raft::Entry& entry,
 Operation WriteQueue::TakeInFlight() {
   InFlight pending = std::move(in_flight_.front());
   in_flight_.pop_front();
-  if (!KV739_PLANTED(V1_large_window_never_reopens)) {
-    large_.Answered(pending.paced_bytes, pending.timeline);
+  in_flight_cost_ -= pending.share.cost;
+  if (!KV739_PLANTED(V1_large_window_never_reopens) ||
+      pending.share.lane != kv::Pacer::kLarge) {
+    backlog_.End(pending.share);
   }
   Operation operation;
   operation.action = pending.label.action;
@@ -138,7 +140,9 @@ Operation WriteQueue::TakeInFlight() {
   if (!KV739_PLANTED(B7_repeated_write_forgets_its_map)) {
     operation.map_epoch = pending.map_epoch;
   }
-  operation.session = pending.of_session ? 1 : 0;  // which one is forgotten
+  operation.session = pending.session;
+  operation.sequence = pending.sequence;
+  operation.retries = pending.retries;
   operation.sink = std::move(pending.sink);
   operation.group = replica_.group;
   operation.key = std::move(pending.key);
@@ -167,6 +171,11 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
   }
   const raft::LogPosition proposed = in_flight_.front().position;
   const bool extended = in_flight_.front().extended;
+  if (const InFlight& last = in_flight_.front(); last.ahead != 0) {
+    backlog_.Measure(last.share, last.ahead, last.proposed_nanos, last.timeline,
+                     turn);
+  }
+  replica_.loop->committed_cost += in_flight_.front().share.cost;
   Operation operation = TakeInFlight();
   if (proposed != raft::LogPosition{entry.term, entry.index}) {
     // Replaced by another leader's entry: it has not and will not happen.
@@ -220,6 +229,7 @@ void WriteQueue::OnPersisted(raft::Index index, const Turn& turn) {
 void WriteQueue::OnDeposed(Turn& turn) {
   FailUpTo(raft::Index(UINT64_MAX), turn);
   gathered_.Reset();
+  backlog_.OnDeposed();
   credit_.OnDeposed();
   wait_ = Phase::kQueue;
   synced_to_ = committed_to_ = {};
@@ -228,6 +238,7 @@ void WriteQueue::OnDeposed(Turn& turn) {
 
 void WriteQueue::RejectWaiting(const std::string& why, Turn& turn) {
   ReleaseFitting(/*all=*/true, turn);
+  for (const Operation& write : requested_.waiting()) backlog_.End(write.share);
   replica_.RefuseAll(requested_.Take(), why, turn);
   replica_.RefuseAll(std::exchange(first_sessions_, {}), why, turn);
 }

@@ -16,7 +16,7 @@ set(backup_sources sim_backup_checks.cc sim_backup_storage.cc sim_hiding_view.cc
   world_standby.cc)
 set(range_sources sim_index_checks.cc world_quota.cc world_ranges.cc world_session_reads.cc)
 set(workload_sources sim_buffered_store.cc sim_frames.cc sim_redis_keys.cc world_large_values.cc
-  world_catch_up.cc world_cold_keys.cc
+  world_catch_up.cc world_cold_keys.cc world_overload.cc
   world_budgets.cc world_locks.cc world_range_deletes.cc world_redis.cc world_workload.cc
   sim_redis_listener.cc world_queues.cc sim_net_faults.cc world_health.cc sim_space.cc
   world_tight_disks.cc sim_script_pool.cc world_sickness.cc world_group_sizes.cc

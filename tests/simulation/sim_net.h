@@ -66,6 +66,9 @@ class SimNet {
   }
   // How long a message that is sent now waits behind others.
   uint64_t Backlog(int from, int to) const;
+  // As server::Transport has them.
+  bool IsCongested(int a, int b) const;
+  void Reset(int a, int b);
   // A probe takes two round trips.
   uint64_t ProbeNanos(int from, int to) const {
     return kMillisecond + 2 * (LinkOf(from, to).slow + Backlog(from, to) +

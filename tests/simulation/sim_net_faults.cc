@@ -21,6 +21,23 @@ uint64_t SimNet::Backlog(int from, int to) const {
                                : link.free - std::min(link.free, world_->now());
 }
 
+bool SimNet::IsCongested(int a, int b) const {
+  const auto delay = [this](const Link& link) {
+    return link.slow + link.free - std::min(link.free, world_->now());
+  };
+  return !calm_ &&
+         delay(LinkOf(a, b)) + delay(LinkOf(b, a)) > 10 * kMillisecond;
+}
+
+void SimNet::Reset(int a, int b) {
+  world_->queue().Add(world_->now(), [=, this] {
+    for (Link* const link : {&LinkOf(a, b), &LinkOf(b, a)}) {
+      link->free = link->last = 0;
+    }
+    Lose(a, b);
+  });
+}
+
 void SimNet::Limit(int from, int to, uint64_t bytes_per_s, uint64_t nanos) {
   if (std::exchange(LinkOf(from, to).bytes_per_s, bytes_per_s) == 0) {
     WatchBacklog(from, to, world_->now() + nanos);

@@ -62,6 +62,18 @@ void SimServer::Transport::Probe(raft::NodeId peer, ProbeDone done) {
                  });
 }
 
+bool SimServer::Transport::IsCongested(raft::NodeId peer) const {
+  const SimServer* const other = server_->world_->FindServer(peer);
+  return other != nullptr &&
+         server_->world_->net().IsCongested(server_->index_, other->index());
+}
+
+void SimServer::Transport::Reset(raft::NodeId peer) {
+  if (const SimServer* const other = server_->world_->FindServer(peer)) {
+    server_->world_->net().Reset(server_->index_, other->index());
+  }
+}
+
 void SimServer::Jobs::RunNext(uint64_t delay) {
   running_ = true;
   sim::SimRandom& random = server_->world_->random();

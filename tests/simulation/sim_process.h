@@ -31,6 +31,8 @@ class SimServer::Transport : public server::Transport {
   }
   void SetMapEpoch(uint64_t epoch) override { epoch_ = epoch; }
   void Probe(raft::NodeId peer, ProbeDone done) override;
+  bool IsCongested(raft::NodeId peer) const override;
+  void Reset(raft::NodeId peer) override;
 
  private:
   SimServer* const server_;

@@ -22,6 +22,7 @@
 #include "tests/simulation/world_losses.h"
 #include "tests/simulation/world_new_cluster.h"
 #include "tests/simulation/world_put_back.h"
+#include "tests/simulation/world_overload.h"
 #include "tests/simulation/world_queues.h"
 #include "tests/simulation/world_range_deletes.h"
 #include "tests/simulation/world_ranges.h"
@@ -143,6 +144,7 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kColdKeys, &NewColdKeys),
         std::pair(Fault::kTightDisks, &NewTightDisks),
         std::pair(Fault::kCatchUp, &NewCatchUp),
+        std::pair(Fault::kOverload, &NewOverload),
         std::pair(Fault::kViews, &NewViewReaders)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }

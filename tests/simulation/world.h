@@ -137,6 +137,7 @@ struct Result {
   uint64_t range_deleted = 0;  // keys
   uint64_t write_outs = 0;
   uint64_t cold_transactions = 0;
+  uint64_t overloads = 0;  // that were checked to their end
 };
 
 class World {

@@ -112,6 +112,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"views", 50, 0},
     {"standby", 60, 0},
     {"demotions", 60, 0},
+    {"overload", 0, 0},  // in one world of fifty
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -133,6 +134,7 @@ constexpr uint64_t kColdStream = 0xc01d;
 constexpr uint64_t kGroupSizeStream = 0x3035;
 constexpr uint64_t kViewStream = 0x71e3;
 constexpr uint64_t kStandbyStream = 0x57a9db;
+constexpr uint64_t kOverloadStream = 0x10ad;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -415,7 +417,7 @@ void DrawGroupSizes(const Options& options, Profile* p) {
   }
   if (p->old_server >= 0) Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   // These allow no change of leader, and know who is in the first group.
-  if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp)) {
+  if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp) || p->has(Fault::kOverload)) {
     Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   }
   // These count on the servers that each group has.
@@ -521,6 +523,7 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom unused(0);  // for kinds that are drawn below
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
+        i == static_cast<size_t>(Fault::kOverload) ? unused :
         i >= static_cast<size_t>(Fault::kStandby)      ? standby
         : i == static_cast<size_t>(Fault::kViews)      ? views
         : i > static_cast<size_t>(Fault::kColdKeys)    ? unused
@@ -555,6 +558,12 @@ Profile DrawProfile(const Options& options) {
     p.faults.set(catch_up);
   }
   KeepAlone(Fault::kCatchUp, options, &p);
+  const auto overload = static_cast<size_t>(Fault::kOverload);
+  if (!options.without[overload] &&
+      sim::SimRandom(options.seed + kOverloadStream).Chance(1, 50)) {
+    p.faults.set(overload);
+  }
+  KeepAlone(Fault::kOverload, options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {
@@ -669,6 +678,13 @@ Profile DrawProfile(const Options& options) {
     p.scans = false;
     // More would outrun the follower even beside the slow writer.
     p.workers = std::min(p.workers, 2);
+  }
+  if (p.has(Fault::kOverload)) {
+    p.servers = p.servers < 5 ? 3 : 5;
+    p.groups_per_five = 1;
+    // The workers' own writes must take little of the links.
+    p.workers = 1;
+    p.value_bytes = std::min(p.value_bytes, 200u);
   }
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   return p;

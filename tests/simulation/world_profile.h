@@ -126,6 +126,7 @@ enum class Fault : uint8_t {
   // more for the backups
   kStandby,    // see world_standby.h
   kDemotions,  // see world_demotions.h
+  kOverload,   // see world_overload.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

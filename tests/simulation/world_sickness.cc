@@ -15,7 +15,6 @@ namespace kv739::world {
 namespace {
 
 constexpr uint64_t kSickRecoveryNanos = 15 * kSecond;
-constexpr uint64_t kProbeNanos = 2 * kSecond;  // after which a probe fails
 constexpr uint64_t kDelayStep = 150 * kMillisecond;
 
 std::string Commits(raft::GroupId group) {
@@ -61,9 +60,6 @@ void Sickness::Begin() {
   }
   if (kind_ == Kind::kDelayedLinks) {
     const uint64_t steps = random_.Between(1, 10);
-    // While probes succeed, it may lead, and its round trips delay writes.
-    if (2 * steps * kDelayStep < kSecond)
-      longest_gap_ += 2 * steps * kDelayStep;
     recovered_by_ += steps * 2 * kDelayStep;
     Delay(kDelayStep, steps * kDelayStep);
   }
@@ -78,25 +74,7 @@ void Sickness::Begin() {
       net.Limit(sick_, other, random_.Between(500, 20'000), 3600 * kSecond);
     }
   }
-  if (kind_ == Kind::kNarrowLinks) RestartRecovery();
   Check();
-}
-
-void Sickness::RestartRecovery() {
-  recovered_by_ = std::max(recovered_by_, world_->now() + kSickRecoveryNanos);
-  world_->queue().Add(recovered_by_ - 1, [this] { AllowForBacklog(); });
-}
-
-void Sickness::AllowForBacklog() {
-  if (Leads(kv::kDirectoryGroup)) return;
-  uint64_t longest = 0;
-  for (const auto& other : world_->servers())
-    longest = std::max(longest, world_->net().Backlog(sick_, other->index()));
-  const bool all_led = std::ranges::all_of(
-      world_->first_map().groups, [this](const kv::GroupInfo& group) {
-        return world_->LeaderOf(group.id) != nullptr;
-      });
-  if (!all_led) recovered_by_ += longest + longest_gap_;
 }
 
 void Sickness::Delay(uint64_t nanos, uint64_t last) {
@@ -112,20 +90,17 @@ void Sickness::Delay(uint64_t nanos, uint64_t last) {
 void Sickness::Check() {
   if (world_->calm()) return;
   for (const kv::GroupInfo& group : world_->first_map().groups) {
-    if (Leads(group.id))
-      disk_known_by_ =
-          std::min(disk_known_by_, world_->now() + kSickRecoveryNanos);
-    if (kind_ == Kind::kNarrowLinks) AllowForNewLead(group.id);
-    if (MayStayWithNarrowLinks(group.id))
-      met_at_[Commits(group.id)] = world_->now();
+    if (Leads(group.id) && known_by_ == UINT64_MAX) {
+      known_by_ = world_->now() + kSickRecoveryNanos;
+      if (kind_ == Kind::kNarrowLinks) recovered_by_ = known_by_;
+    }
     TryWrite(group.id);
     // A new leader syncs its vote, its first entry and then the write.
     Require(Commits(group.id),
-            world_->now() < disk_known_by_ ? 3 * sync_nanos_ : 0);
+            world_->now() < known_by_ ? 3 * sync_nanos_ : 0);
   }
   for (const auto& server : world_->servers()) {
     if (server->index() == sick_) continue;
-    WatchLink(server->index());
     TryReadiness(server.get());
     Require(IsReady(*server), 0);
   }
@@ -133,37 +108,8 @@ void Sickness::Check() {
   world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
 }
 
-// Links that suffice for a follower may clog only when balancing makes it lead.
-void Sickness::AllowForNewLead(raft::GroupId group) {
-  if (Leads(group) && led_.insert(group).second) RestartRecovery();
-}
-
 bool Sickness::Leads(raft::GroupId group) const {
   return world_->LeaderOf(group) == world_->servers()[sick_].get();
-}
-
-// A leader stays while probes succeed, even if its links are too slow for the
-// writes.
-bool Sickness::MayStayWithNarrowLinks(raft::GroupId group) const {
-  return kind_ == Kind::kNarrowLinks && Leads(group) &&
-         std::ranges::any_of(links_, [this](const auto& link) {
-           return !link.second.clogged ||
-                  world_->now() < link.second.excused_until;
-         });
-}
-
-void Sickness::WatchLink(int server) {
-  const SimNet& net = world_->net();
-  const uint64_t round_trip =
-      net.Backlog(sick_, server) + net.Backlog(server, sick_);
-  Link& link = links_[server];
-  const bool was_clogged =
-      std::exchange(link.clogged, 2 * round_trip >= kProbeNanos);
-  if (!link.clogged || was_clogged) return;
-  link.excused_until = world_->now() + kSickRecoveryNanos;
-  // A probe may just have succeeded, so the leader may only now be found out.
-  if (std::ranges::any_of(led_, [this](auto group) { return Leads(group); }))
-    RestartRecovery();
 }
 
 void Sickness::TryWrite(raft::GroupId group) {
@@ -187,11 +133,6 @@ void Sickness::TryReadiness(SimServer* server) {
   server->Deliver([this, server] {
     server->host()->CollectStats([this, server](server::HostStats stats) {
       server::ServerState state{server->id(), server->maps()->Get(), {}};
-      // Over a clogged link, probes fail but open connections remain.
-      state.forwards_to = [&](raft::NodeId leader) {
-        return leader == world_->servers()[sick_]->id() &&
-               world_->now() < links_[server->index()].excused_until;
-      };
       const auto reasons = server::WhyNotReady(state, std::move(stats));
       if (reasons.empty()) met_at_[IsReady(*server)] = world_->now();
       why_not_[IsReady(*server)] = absl::StrJoin(reasons, "; ");

@@ -3,17 +3,14 @@
 //
 //   P46 from 15 s after the sickness has begun, every group commits writes at a
 //       leader that the healthy servers can connect to, and these are ready. No
-//       healthy server blames itself (P44). A leader with narrow links must
-//       have stepped down by then, but its followers notice that only when its
-//       backlog has arrived. Two sicknesses can show late, and get their 15 s
-//       from then: a slow disk may delay writes when its server first leads,
-//       and a narrow link may fail a follower's probes when it clogs.
+//       healthy server blames itself (P44). A disk or a link that suffices for
+//       a follower shows as slow only when its server first leads, so those
+//       get their 15 s from then.
 #ifndef KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
 #define KV739_TESTS_SIMULATION_WORLD_SICKNESS_H_
 
 #include <cstdint>
 #include <map>
-#include <set>
 #include <string>
 
 #include "raft/types.h"
@@ -47,21 +44,11 @@ class Sickness {
     kCount,
   };
 
-  struct Link {
-    bool clogged = false;  // its backlog makes probes fail
-    uint64_t excused_until = 0;
-  };
-
   void Begin();
   // In small steps, because a sudden delay looks like a death.
   void Delay(uint64_t nanos, uint64_t last);
-  void RestartRecovery();  // with narrow links
-  void AllowForBacklog();
   void Check();
-  void AllowForNewLead(raft::GroupId group);
   bool Leads(raft::GroupId group) const;  // the sick server
-  bool MayStayWithNarrowLinks(raft::GroupId group) const;
-  void WatchLink(int server);
   void TryWrite(raft::GroupId group);
   void TryReadiness(SimServer* server);
   // Fails unless `what` has been met recently.
@@ -75,9 +62,7 @@ class Sickness {
   uint64_t recovered_by_ = 0;
   uint64_t longest_gap_ = 0;
   uint64_t sync_nanos_ = 0;              // of a slow disk
-  uint64_t disk_known_by_ = UINT64_MAX;  // only a leader measures its disk
-  std::map<int, Link> links_;            // by the server at the healthy end
-  std::set<raft::GroupId> led_;          // by the sick server, at any time
+  uint64_t known_by_ = UINT64_MAX;  // 15 s after the sick server first leads
   std::map<std::string, uint64_t> met_at_;
   std::map<std::string, std::string> why_not_;
 };

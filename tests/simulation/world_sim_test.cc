@@ -124,10 +124,18 @@ TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
 }
 
 // One link stays clogged, and the other lets some probes through.
-TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverOnceItsProbesFail) {
+TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverAlthoughProbesSucceed) {
   Options options{.seed = 2482, .seconds = 80};
   options.with.set(static_cast<size_t>(Fault::kSickServer));
   EXPECT_GT(Run(options).sick_checks, 0u);
+}
+
+TEST_F(WorldTest, AnOverloadedGroupKeepsItsRateAndRecovers) {
+  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
+    Options options{.seed = seed, .seconds = 44};
+    options.with.set(static_cast<size_t>(Fault::kOverload));
+    EXPECT_EQ(Run(options).overloads, 1u);
+  }
 }
 
 TEST_F(WorldTest, ColdKeysStopNoOtherClient) {

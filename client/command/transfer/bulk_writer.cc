@@ -173,6 +173,7 @@ std::vector<BulkWriter::Write*> BulkWriter::TakeReady() {
   while (const std::optional<size_t> next = run_.Next()) {
     failed() ? run_.End(*next) : ready.push_back(&writes_[*next]);
   }
+  sent_ += ready.size();
   return ready;
 }
 
@@ -197,6 +198,34 @@ void BulkWriter::Send(Write* write) {
 
 void BulkWriter::Complete(Write* write, int code) {
   std::unique_lock lock(mutex_);
+  --sent_;
+  progressed_ = progressed_ || code >= 0;
+  // The window may hold more than the cluster commits within the timeout.
+  const bool waits = (code == KV739_E_OVERLOADED || code == KV739_E_TIMEOUT) &&
+                     !failed() && (sent_ > 0 || std::exchange(progressed_, false));
+  if (waits) {
+    deferred_.push_back(write);
+  } else {
+    End(write, code);
+  }
+  while (failed() && !deferred_.empty()) {
+    End(deferred_.front(), KV739_E_OVERLOADED);
+    deferred_.pop_front();
+  }
+  std::vector<Write*> ready = TakeReady();
+  // Two for each success, so that the writes in flight can grow again.
+  for (int n = code >= 0 ? 2 : sent_ == 0 ? 1 : 0; n > 0 && !deferred_.empty(); --n) {
+    ready.push_back(deferred_.front());
+    deferred_.pop_front();
+    ++sent_;
+  }
+  // With the lock held: the writer may be destroyed as soon as it is released.
+  changed_.notify_one();
+  lock.unlock();
+  for (Write* next : ready) Send(next);
+}
+
+void BulkWriter::End(Write* write, int code) {
   const Record record = std::move(write->record);
   if (code >= 0) {
     ++(code == 0 ? counts_.written : counts_.existing);
@@ -206,11 +235,6 @@ void BulkWriter::Complete(Write* write, int code) {
   }
   open_bytes_ -= BytesOf(record);
   run_.End(write->number);
-  const std::vector<Write*> ready = TakeReady();
-  // With the lock held: the writer may be destroyed as soon as it is released.
-  changed_.notify_one();
-  lock.unlock();
-  for (Write* next : ready) Send(next);
 }
 
 }  // namespace kv739::command::transfer

@@ -1,7 +1,7 @@
 // Writes many records to a cluster, in batches and with many in flight. Records
 // of one key take effect in the order in which they were added. lib739kv
-// retries each write until its timeout; after the first one that fails, nothing
-// more is sent. Memory is bounded: Add() blocks while the window is full.
+// retries each write until its timeout, and so does this class for as long as
+// others succeed. After the first one that fails, nothing more is sent. Memory is bounded: Add() blocks while the window is full.
 //
 // Threads: one calls the methods; lib739kv's thread completes the writes.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_BULK_WRITER_H_
@@ -74,6 +74,7 @@ class BulkWriter {
   std::vector<Write*> TakeReady();
   void Send(Write* write);
   void Complete(Write* write, int code);
+  void End(Write* write, int code);  // `mutex_` is held
   bool failed() const { return failure_.code != KV739_OK; }
 
   kv739_client* const client_;
@@ -94,6 +95,11 @@ class BulkWriter {
   kv::BatchRun run_{{.in_flight = {0, SIZE_MAX, 0}}};  // the window bounds it
   std::deque<Write> writes_;  // by number; they never move
   size_t open_bytes_ = 0;
+  size_t sent_ = 0;  // and not complete
+  // Those that had no effect for lack of time. They are sent again for as long
+  // as other writes succeed.
+  std::deque<Write*> deferred_;
+  bool progressed_ = false;  // since nothing was in flight
   WriteCounts counts_;
   WriteFailure failure_;
 };

@@ -19,13 +19,8 @@ constexpr uint64_t kPartSilenceNanos = 400'000'000;
 // But not while a large part is being sent.
 constexpr uint64_t kSilenceNanosPerMiB = 250'000'000;
 constexpr int kMaxRedirects = 2;
-constexpr size_t kMaxCopies = 8;
 // Beside its encoding: decoded, copied into a part, and queued for its key.
 constexpr size_t kBytesPerStep = 512;
-
-std::pair<uint64_t, uint64_t> WriteOf(const Operation& request) {
-  return {request.session, request.sequence};
-}
 
 uint64_t AddDigest(uint64_t sum, raft::GroupId group, uint64_t digest) {
   return sum * 31 + digest + group.value();
@@ -39,7 +34,6 @@ kv::Result AnswerOf(kv::PartOutcome outcome) {
 }  // namespace
 
 void TransactionCoordinator::Start(Operation request, bool after_conflict) {
-  if (JoinRun(&request)) return;
   const auto run = std::make_shared<Run>();
   const kv::Transaction& whole = *request.As<kv::Transaction>();
   run->bytes = request.payload().size() + whole.size() * kBytesPerStep;
@@ -61,32 +55,9 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   run_bytes_ += run->bytes;
   if (!why.empty())
     return End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
-  if (run->request.IsWrite() && run->request.session != 0)
-    writes_.try_emplace(WriteOf(run->request), run);
   if (run->request.IsOfPieces()) return Attempt(run);  // participants fetch
   context_.WhenCached(whole, run->joins_hashes(), kv::Overwrites(run->request),
                       [this, run] { Attempt(run); });
-}
-
-// A client resends a write that takes long. If each copy queued for the keys,
-// the queue would grow just when it is slow.
-bool TransactionCoordinator::JoinRun(Operation* request) {
-  const auto found = writes_.find(WriteOf(*request));
-  if (found == writes_.end()) return false;
-  Run& run = *found->second;
-  if (run.copies.size() >= kMaxCopies ||
-      run_bytes_ >= context_.options().transaction_bytes ||
-      request->session_caller != run.request.session_caller ||
-      request->payload() != run.request.payload()) {
-    return false;
-  }
-  run_bytes_ += run.bytes;
-  KV739_PROBE(server_retry_joins_its_transaction);
-  request->body = run.request.body;
-  request->sets_expiry = run.request.sets_expiry;
-  request->weight = run.request.weight;
-  run.copies.push_back(std::move(*request));
-  return true;
 }
 
 void TransactionCoordinator::Attempt(const RunPointer& run) {
@@ -107,6 +78,10 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
        (!run->outdated &&
         absl::c_all_of(kv::KeysOf(run->whole()), is_local)))) {
     return RunLocally(run);
+  }
+  if (run->NeedsLargeWindow() && !run->in_large_window) {
+    large_waiting_.push_back(run);
+    return context_.task()->Wake();
   }
   std::optional<std::vector<TransactionPart>> parts =
       SplitTransaction(run->outdated ? *run->outdated : run->whole(), routes);
@@ -147,8 +122,12 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
 
 void TransactionCoordinator::EnqueueWhole(const RunPointer& run) {
   Forget(*run);
-  context_.Enqueue(std::move(run->request));
-  for (Operation& copy : run->copies) context_.Enqueue(std::move(copy));
+  // These must keep their place before the next claim on their keys.
+  if (run->after_conflict ||
+      run->request.reserve() != kv::Extension::Reserve::kNo) {
+    return context_.Enqueue(std::move(run->request));
+  }
+  context_.Pace(std::move(run->request));
 }
 
 void TransactionCoordinator::ClaimOwnKeys(
@@ -179,6 +158,30 @@ void TransactionCoordinator::ClaimOwnKeys(
 }
 
 // ---- across groups ----
+
+// Their later steps cannot wait, so large ones do before they take any intent.
+void TransactionCoordinator::StartLarge() {
+  while (!large_waiting_.empty()) {
+    const RunPointer run = large_waiting_.front();
+    const uint64_t now = context_.nanos();
+    const bool late = now + (now - run->since_nanos) / 4 >= run->deadline_nanos;
+    if (!late && large_bytes_ >=
+                     context_.writes().backlog().LargeWindow(context_.turn())) {
+      return;
+    }
+    large_waiting_.pop_front();
+    if (late) {
+      End(run, kv::Failure(kv::Code::kOverloaded,
+                           "too many large transactions across groups are "
+                           "waiting; retry later, or write less",
+                           kv::Subcode::kBacklog));
+      continue;
+    }
+    run->in_large_window = true;
+    large_bytes_ += run->bytes;
+    Attempt(run);
+  }
+}
 
 // Among many writers of one key, most attempts are outdated. If each took the
 // intents, the one that can succeed would wait for all of them.
@@ -506,16 +509,15 @@ void TransactionCoordinator::End(const RunPointer& run, kv::Result result) {
   Forget(*run);
   if (result.code == kv::Code::kNotLeader)
     result = context_.Deposed(run->request);
-  for (Operation& copy : run->copies) context_.Answer(copy, result);
   context_.Answer(run->request, std::move(result));
 }
 
 void TransactionCoordinator::Forget(const Run& run) {
   --runs_;
-  run_bytes_ -= run.bytes * (1 + run.copies.size());
-  const auto found = writes_.find(WriteOf(run.request));
-  if (found != writes_.end() && found->second.get() == &run)
-    writes_.erase(found);
+  run_bytes_ -= run.bytes;
+  if (!run.in_large_window) return;
+  large_bytes_ -= run.bytes;
+  context_.task()->Wake();
 }
 
 void TransactionCoordinator::OnInquiry(raft::NodeId from, raft::GroupId group,
@@ -583,6 +585,7 @@ void TransactionCoordinator::Tick() {
                      ", which has keys of the transaction, is not responding"));
   }
   for (const RunPointer& run : std::exchange(paused_, {})) Attempt(run);
+  StartLarge();
 }
 
 void TransactionCoordinator::Reset() {
@@ -592,6 +595,9 @@ void TransactionCoordinator::Reset() {
       End(run, context_.Deposed(run->request));
   }
   for (const RunPointer& run : std::exchange(paused_, {})) {
+    End(run, context_.Deposed(run->request));
+  }
+  for (const RunPointer& run : std::exchange(large_waiting_, {})) {
     End(run, context_.Deposed(run->request));
   }
 }

@@ -7,6 +7,7 @@
 #define KV739_SERVER_REPLICA_TRANSACTION_COORDINATOR_H_
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <string>
@@ -32,6 +33,8 @@ class TransactionCoordinator {
   void OnReply(raft::NodeId from, raft::GroupId group, PartReply reply);
   void OnInquiry(raft::NodeId from, raft::GroupId group,
                  const Inquiry& inquiry);
+  // Starts the large transactions across groups that fit their window now.
+  void StartLarge();
   void Tick();
   // The term has ended. Answers all runs that do not wait for a callback.
   void Reset();
@@ -57,8 +60,6 @@ class TransactionCoordinator {
     uint64_t heard_nanos = 0;
   };
 
-  // Takes the request if it repeats one that is running.
-  bool JoinRun(Operation* request);
   void Attempt(const RunPointer& run);
   void RunLocally(const RunPointer& run);
   // Calls `granted` when home's keys are free.
@@ -107,9 +108,9 @@ class TransactionCoordinator {
   std::map<kv::TransactionId, RunPointer> attempts_;  // null: only held
   std::vector<RunPointer> paused_;                    // until the next tick
   std::map<kv::Age, Pieces> pieces_;                  // by holder
-  // By session and sequence number.
-  std::map<std::pair<uint64_t, uint64_t>, RunPointer> writes_;
-  size_t inquiries_ = 0;  // that wait for a read index
+  std::deque<RunPointer> large_waiting_;
+  uint64_t large_bytes_ = 0;  // of the runs in the large window
+  size_t inquiries_ = 0;      // that wait for a read index
   uint64_t across_groups_ = 0;
   uint64_t retries_ = 0;
 };

@@ -25,12 +25,12 @@ struct TransactionCoordinator::Call : TransactionPart {
 
 struct TransactionCoordinator::Run {
   Operation request;
-  std::vector<Operation> copies;  // that the client has sent meanwhile
   size_t bytes = 0;
   uint64_t since_nanos = 0;
   uint64_t deadline_nanos = 0;
   std::optional<kv::Age> age;     // from the first attempt on
   std::optional<kv::Age> holder;  // of the reservation that ends with it
+  bool in_large_window = false;
   // It reads all groups twice before it takes intents.
   bool only_reads = false;
   bool may_peek = true;  // the first of those reads needs no read index
@@ -53,6 +53,11 @@ struct TransactionCoordinator::Run {
   }
   bool is_piece() const {
     return request.reserve() == kv::Extension::Reserve::kPiece;
+  }
+  bool NeedsLargeWindow() const {
+    return request.IsWrite() &&
+           request.reserve() == kv::Extension::Reserve::kNo &&
+           request.payload().size() >= kv::kLargeValueBytes;
   }
   bool joins_hashes() const { return request.extension == nullptr; }
   bool LogJoinsHashes(const kv::ClusterMap& map) const {

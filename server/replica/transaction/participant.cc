@@ -58,6 +58,10 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
                        context_.group().value(),
                        " exceed its leader's redis.transaction_bytes");
   }
+  if (request.mode == PartRequest::Mode::kPrepare && id.piece() == 0 &&
+      context_.writes().backlog().IsJammed(context_.turn())) {
+    why = absl::StrCat("group ", context_.group().value(), " is overloaded");
+  }
   if (!why.empty()) {
     return context_.mail().Tell(
         from, id.home,

@@ -73,6 +73,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   void Advance() override {
     reservations_.Advance();
     reader_.Advance();
+    coordinator_.StartLarge();
     context_.mail().Flush();
   }
 

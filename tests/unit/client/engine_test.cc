@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <memory>
 #include <set>
 #include <string>
@@ -597,12 +598,17 @@ TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
     ASSERT_EQ(engine_.Submit(puts.back(), now_), KV739_OK);
   }
   OpenSession();
-  const std::vector<Sent> sent = Take();
-  ASSERT_THAT(sent, SizeIs(8));
-  engine_.OnConnected(sent[0].node);
-
+  const std::vector<Sent> first = Take();
+  ASSERT_THAT(first, SizeIs(2));
+  engine_.OnConnected(first[0].node);
+  // A quick response opens the window as far as the session allows.
   const auto small = Put();
-  EXPECT_EQ(TakeOne().out.operation, small);
+  const Sent quick = TakeOne();
+  EXPECT_EQ(quick.out.operation, small);
+  Deliver(quick, Ok(quick));
+  std::vector<Sent> sent = Take();
+  sent.insert(sent.begin(), first.begin(), first.end());
+  ASSERT_THAT(sent, SizeIs(8));
   Deliver(sent[3], Ok(sent[3]));
   EXPECT_EQ(TakeOne().out.operation, puts[8]);
 
@@ -614,6 +620,85 @@ TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
   Deliver(sent[4], Ok(sent[4]));
   EXPECT_THAT(Take(), IsEmpty());
   EXPECT_EQ(CodeOf(puts[10]), KV739_E_TIMEOUT);
+}
+
+TEST_F(EngineTest, AWriteIsNotSentAgainWhileItsLeaderAnswersOthers) {
+  Sent queued;
+  const auto put = SentPut(&queued);
+  for (int n = 0; n < 4; ++n) {
+    Advance(kSecond / 2);
+    Put("other");
+    const Sent other = TakeOne();
+    Deliver(other, Ok(other));
+  }
+  // Half of its time is kept for another try.
+  Advance(kSecond + 100 * kMillisecond);
+  EXPECT_EQ(TakeOne().out.operation, put);
+}
+
+kv::Result BacklogIsFull(const Sent& sent) {
+  return {.tag = sent.out.tag,
+          .code = kv::Code::kOverloaded,
+          .subcode = kv::Subcode::kBacklog};
+}
+
+TEST_F(EngineTest, AWriteBacksOffFromABacklogAndEndsWithAKnownOutcome) {
+  Sent sent;
+  const auto put = SentPut(&sent);
+  Deliver(sent, BacklogIsFull(sent));
+  int tries = 1;
+  for (int ms = 0; ms < 4950; ms += 10) {
+    Advance(10 * kMillisecond);
+    for (const Sent& again : Take()) {
+      Deliver(again, BacklogIsFull(again));
+      ++tries;
+    }
+  }
+  EXPECT_EQ(CodeOf(put), KV739_E_OVERLOADED);
+  EXPECT_GE(tries, 5);
+  EXPECT_LE(tries, 12);
+}
+
+TEST_F(EngineTest, ARejectedRetryLeavesTheFirstAttemptUnknown) {
+  Sent first;
+  const auto put = SentPut(&first);
+  engine_.OnBroken(first.node, "reset", now_);
+  for (int ms = 0; ms < 5100; ms += 10) {
+    for (const Sent& again : Take()) Deliver(again, BacklogIsFull(again));
+    Advance(10 * kMillisecond);
+  }
+  EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
+}
+
+// The leader commits 100 writes in a second.
+TEST_F(EngineTest, ABurstUsesItsTimeoutButOverloadIsRejectedAtOnce) {
+  Sent sent;
+  SentPut(&sent);
+  std::deque<Sent> at_leader = {sent};
+  const auto run = [&](Instant time, int new_writes_each_10_ms) {
+    for (const Instant end = now_ + time; now_ < end;) {
+      for (int n = 0; n < new_writes_each_10_ms; ++n) {
+        SubmitBytes(kv::Action::kPut, 7000);
+      }
+      for (const Sent& next : Take()) at_leader.push_back(next);
+      Advance(10 * kMillisecond);
+      if (at_leader.empty()) continue;
+      Deliver(at_leader.front(), Ok(at_leader.front()));
+      at_leader.pop_front();
+    }
+  };
+  run(10 * kMillisecond, 400);
+  run(4500 * kMillisecond, 0);
+  ASSERT_THAT(done_, SizeIs(401));
+  for (const auto& write : done_) EXPECT_TRUE(write->result.ok());
+
+  run(12 * kSecond, 3);
+  EXPECT_LT(at_leader.size(), 70u);
+  SubmitBytes(kv::Action::kPut, 7000);
+  SubmitBytes(kv::Action::kPut, 7000);
+  EXPECT_EQ(CodeOf(SubmitBytes(kv::Action::kPut, 7000)), KV739_E_OVERLOADED);
+  run(2500 * kMillisecond, 0);
+  EXPECT_EQ(engine_.pending(), 0u);
 }
 
 class RefusedIdentityTest : public EngineTest,

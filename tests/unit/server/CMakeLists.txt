@@ -20,7 +20,7 @@ kv739_tests(server_host_tests
   TESTS host/host_test.cc host/scan_host_test.cc host/quiet_host_test.cc host/host_threads_test.cc
     host/host_fault_test.cc host/host_audit_test.cc host/turn_host_test.cc
     host/budget_host_test.cc host/space_host_test.cc host/lock_queue_host_test.cc
-    host/cold_keys_host_test.cc
+    host/cold_keys_host_test.cc host/overload_host_test.cc
     host/observed_host_test.cc host/large_and_cold_host_test.cc ${replica_tests}
   SUPPORT host/gathering_host_test.cc host/snapshot_host_test.cc host/slots_host_test.cc
     host/data_model_host_test.cc host/backup_host_test.cc host/namespace_host_test.cc
@@ -96,7 +96,7 @@ kv739_tests(server_tests
     membership/removal_plan_test.cc membership/zones_test.cc membership/hosts_test.cc
     membership/load_reports_test.cc membership/peer_levels_test.cc membership/peer_watch_test.cc
     membership/neighbors_test.cc base/released_bytes_test.cc
-    membership/server_health_test.cc membership/group_size_test.cc
+    membership/server_health_test.cc membership/link_watch_test.cc membership/group_size_test.cc
     membership/directory_client_test.cc metrics/metrics_page_test.cc metrics/condition_test.cc
   SUPPORT base/load_sample_test.cc base/outer_logging_test.cc
   OPTIMIZED membership/group_keeper_model_test.cc membership/leader_balance_test.cc

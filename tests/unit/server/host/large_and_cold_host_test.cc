@@ -127,9 +127,9 @@ TEST(LargeWrites, SmallWritesOfAnyGroupShrinkTheWindowOfTheWholeServer) {
     LargeWrites other(&server);
     other.CountWrite(Put("small", "s"), 1);
     EXPECT_EQ(group.Window(kInFlight, 2), 256 << 10);
-    other.Proposed(100 << 10);
+    other.Started(100 << 10);
     EXPECT_EQ(group.Window(kInFlight, 2), 156 << 10);
-    other.Proposed(1 << 20);
+    other.Started(1 << 20);
     EXPECT_EQ(group.Window(kInFlight, 2), 1);
   }
   EXPECT_EQ(group.Window(kInFlight, 2), 256 << 10);
@@ -149,13 +149,7 @@ TEST(LargeWrites, DistantFollowersWidenTheWindow) {
   ServerWrites server;
   server.NoteSmall(1);
   LargeWrites group(&server);
-  Timeline timeline;
-  timeline.Enter(Phase::kReplication, 0);
-  timeline.Enter(Phase::kApply, 50'000'000);
-  for (int n = 0; n < 3; ++n) {
-    group.Proposed(100'000);
-    group.Answered(100'000, timeline);
-  }
+  for (int n = 0; n < 3; ++n) group.Replicated(50'000);
   EXPECT_EQ(group.Window(16 << 20, 2), 1 << 20);
 }
 

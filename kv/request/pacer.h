@@ -1,0 +1,168 @@
+// Decides how many writes may be in flight, and how many may wait for that
+// (docs/internals/overload.md). A leader has one for its group, and a client
+// one for each session. The owner keeps the writes themselves.
+//
+// It only computes. Times are microseconds of a monotonic clock.
+#ifndef KV739_KV_REQUEST_PACER_H_
+#define KV739_KV_REQUEST_PACER_H_
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+
+#include "kv/base/types.h"
+#include "kv/request/request.h"
+
+namespace kv739::kv {
+
+class Pacer {
+ public:
+  using Micros = int64_t;
+
+  // A write never waits for those of a later lane. The last one is for entries
+  // that are only measured.
+  enum Lane : uint8_t { kUrgent, kSmall, kLarge, kUnpaced };
+  static constexpr std::array<Lane, 3> kLanes = {kUrgent, kSmall, kLarge};
+
+  // What one write takes of the window.
+  struct Share {
+    uint32_t cost = 0;
+    Lane lane = kUnpaced;
+  };
+  // The writes that wait, or those in flight.
+  class Load {
+   public:
+    void Add(Share share) {
+      cost_[share.lane] += share.cost;
+      ++writes_[share.lane];
+    }
+    void Remove(Share share) {
+      cost_[share.lane] -= share.cost;
+      --writes_[share.lane];
+    }
+    uint64_t cost(Lane lane) const { return cost_[lane]; }
+    size_t writes(Lane lane) const { return writes_[lane]; }
+    // Of that lane and the earlier ones.
+    uint64_t CostUpTo(Lane lane) const {
+      return cost_[kUrgent] + (lane >= kSmall ? cost_[kSmall] : 0) +
+             (lane >= kLarge ? cost_[kLarge] : 0);
+    }
+    uint64_t total() const { return CostUpTo(kLarge) + cost_[kUnpaced]; }
+
+   private:
+    std::array<uint64_t, kUnpaced + 1> cost_{};
+    std::array<size_t, kUnpaced + 1> writes_{};
+  };
+
+  struct Options {
+    Micros target = 0;  // the latency to aim for, if the path itself is quick
+    uint64_t first_window = 0;
+    size_t least_writes = 1;  // that each lane may always have in flight
+  };
+
+  static constexpr uint32_t kCostPerWrite = 256;
+  static constexpr uint64_t kLeastWindow = 32 << 10;
+
+  static Share ShareOf(const Request& write) {
+    const auto bytes = static_cast<uint32_t>(write.payload().size());
+    const uint32_t cost = bytes + kCostPerWrite;
+    if (bytes >= kLargeValueBytes) return {cost, kLarge};
+    // Locks and leases are renewed and released with the first two.
+    const bool urgent =
+        write.action == Action::kTouch ||
+        (write.action == Action::kDelete && write.IsConditional()) ||
+        write.action == Action::kOpenSession;
+    return {cost, urgent ? kUrgent : kSmall};
+  }
+
+  explicit Pacer(const Options& options)
+      : options_(options), window_(options.first_window) {}
+
+  const Load& in_flight() const { return in_flight_; }
+  const Load& waiting() const { return waiting_; }
+  uint64_t window() const { return window_; }
+  Micros target() const { return options_.target + 2 * base_; }
+  Micros latency() const { return latency_; }  // the last one measured
+  // Whether a write has run out of time in the queue since that was empty.
+  bool overloaded() const { return overloaded_; }
+  // False during an outage, when a queue says nothing about the load.
+  bool Drains(Micros now) const { return now < drains_until_; }
+
+  // `stalled`: the window is out of date, so only the smallest one holds.
+  bool HasRoom(Lane lane, Micros now, bool stalled = false) const {
+    const uint64_t ahead = in_flight_.CostUpTo(lane);
+    if (ahead < kLeastWindow || in_flight_.writes(lane) < options_.least_writes)
+      return true;
+    return ahead < window_ && !stalled && !NeedsBase(now);
+  }
+  void Start(Share share) { in_flight_.Add(share); }
+  void End(Share share) { in_flight_.Remove(share); }
+
+  // A write has taken `latency`, and began with the cost `ahead` in flight, its
+  // own included. A write that was retried says nothing about the path.
+  void Measure(Share share, uint64_t ahead, Micros latency, Micros now,
+               bool retried = false) {
+    latency_ = std::max<Micros>(latency, 1);
+    drains_until_ = now + latency_ + kSecond;
+    if (!retried) {
+      const bool little = ahead < kLeastWindow + kLargeValueBytes;
+      base_ = std::min(latency_, little ? kLongestBase : base_);
+      if (ahead < kLeastWindow + share.cost) base_at_ = now;
+    }
+    const double rate =
+        static_cast<double>(ahead) / static_cast<double>(latency_);
+    rate_ += (rate - rate_) / 8;
+    // A quick write shows only that the window can be at least this large.
+    const auto fits =
+        static_cast<uint64_t>(rate * static_cast<double>(target()));
+    window_ = latency_ > target() ? fits : std::max(window_, fits);
+  }
+
+  // What was measured holds no longer.
+  void Forget() {
+    window_ = options_.first_window;
+    latency_ = base_ = drains_until_ = 0;
+  }
+
+  void Wait(Share share) { waiting_.Add(share); }
+  void Leave(Share share) {
+    waiting_.Remove(share);
+    overloaded_ = overloaded_ && waiting_.total() > 0;
+  }
+  // Call it before a write that has run out of time leaves the queue.
+  void NoteOverload() { overloaded_ = waiting_.total() > 0; }
+  // Whether a new write must be rejected, because the queue has proved too long
+  // and the write would wait for more than `longest`.
+  bool Rejects(Lane lane, Micros longest, Micros now) const {
+    return overloaded_ && Drains(now) &&
+           static_cast<double>(waiting_.CostUpTo(lane)) >
+               rate_ * static_cast<double>(longest);
+  }
+
+ private:
+  static constexpr Micros kSecond = 1'000'000;
+  static constexpr Micros kLongestBase = kSecond;
+  static constexpr Micros kBaseLifetime = 10 * kSecond;
+
+  // A full window hides that the path has become quicker, so it is drained.
+  bool NeedsBase(Micros now) const {
+    return 4 * base_ > options_.target && now > base_at_ + kBaseLifetime &&
+           waiting_.total() > 0;
+  }
+
+  Options options_;
+  Load in_flight_;
+  Load waiting_;
+  uint64_t window_;
+  double rate_ = 0;  // cost per microsecond, while the window is full
+  Micros latency_ = 0;
+  Micros drains_until_ = 0;
+  Micros base_ = 0;  // the latency of a write that has little ahead of it
+  Micros base_at_ = 0;
+  bool overloaded_ = false;
+};
+
+}  // namespace kv739::kv
+
+#endif  // KV739_KV_REQUEST_PACER_H_
