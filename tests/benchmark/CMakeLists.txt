@@ -49,6 +49,12 @@ target_link_libraries(upkeep_bench PRIVATE kv739_test_cluster CLI11::CLI11 absl:
 add_executable(rival_bench rival_bench.cc rival_protocols.cc $<TARGET_OBJECTS:kv739_load>)
 kv739_warnings(rival_bench)
 target_link_libraries(rival_bench PRIVATE kv739_command kv739_api kv739_client_full)
+# The client of overload.py.
+add_executable(overload_driver overload_driver/main.cc overload_driver/redis_pool.cc
+  rival_protocols.cc)
+kv739_warnings(overload_driver)
+target_link_libraries(overload_driver PRIVATE kv739_load kv739_api kv739_client_full CLI11::CLI11
+  nlohmann_json::nlohmann_json)
 # Transactions and watches, side by side with etcd; run it by hand.
 add_executable(model_bench model/etcd_store.cc model/kv739_store.cc model/measurements.cc
   model/model_bench.cc)
