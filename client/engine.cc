@@ -337,7 +337,8 @@ bool Engine::IsOnlyQueued(const Operation& operation, NodeIndex node) const {
          router_.HasServed(operation.group, node, now_ - kFirstTryTimeout) &&
          now_ - operation.tried_at <
              std::min(kLastTryTimeout, operation.deadline - now_) &&
-         !KV739_PLANTED(V5_client_resends_to_a_busy_leader) && !KV739_PLANTED(V6_retries_multiply_the_backlog);
+         !KV739_PLANTED(V5_client_resends_to_a_busy_leader) &&
+         !KV739_PLANTED(V6_retries_multiply_the_backlog);
 }
 
 // A slow batch is no reason to leave its server, which answers a retry at once.

@@ -50,7 +50,9 @@ void Engine::BeginWrite(const OperationPtr& operation) {
     Send(operation);
     return;
   }
-  if (session->pacer.Rejects(lane, (operation->deadline - now_) / 3, now_)) {
+  const Instant left = operation->deadline - now_;
+  if (session->has_waiting() &&
+      session->pacer.Rejects(lane, left, left / 3, now_)) {
     KV739_PROBE(client_rejects_a_write_for_its_backlog);
     operation->last_subcode = kv::Subcode::kBacklog;
     return FinishFailed(
@@ -89,6 +91,7 @@ void Engine::Identify(const OperationPtr& write, Session* session) {
 void Engine::Measure(const Operation& write) {
   kv::Pacer& pacer = sessions_.at(write.identity.key()).pacer;
   const Instant latency = now_ - write.paced_at;
+  if (write.result.ok()) pacer.Drained(write.share);
   if (write.result.ok() || (write.last_subcode == kv::Subcode::kBacklog &&
                             latency > pacer.target())) {
     pacer.Measure(
@@ -100,7 +103,7 @@ void Engine::Measure(const Operation& write) {
 void Engine::Wait(const OperationPtr& operation, Session* session) {
   std::list<OperationPtr>& waiting = session->waiting[operation->share.lane];
   operation->waiting = waiting.insert(waiting.end(), operation);
-  session->pacer.Wait(operation->share);
+  session->pacer.Wait(operation->share, now_);
   operation->waiting_since = now_;
   operation->phase = Phase::kWaiting;
   operation->next_step = kNever;

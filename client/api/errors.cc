@@ -64,7 +64,7 @@ const char* kv739_strerror(int code) {
     case KV739_E_DENIED:
       return "authentication failed or permission denied";
     case KV739_E_OVERLOADED:
-      return "too many pending operations in this client";
+      return "too many pending operations in this client or in the cluster";
     case KV739_E_INTERNAL:
       return "internal error";
     case KV739_E_REFUSED:

@@ -6,7 +6,6 @@
 #ifndef KV739_KV_REQUEST_PACER_H_
 #define KV739_KV_REQUEST_PACER_H_
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -84,7 +83,7 @@ class Pacer {
   uint64_t window() const { return window_; }
   Micros target() const { return options_.target + 2 * base_; }
   Micros latency() const { return latency_; }  // the last one measured
-  // Whether a write has run out of time in the queue since that was empty.
+  // Whether the queue has been too long for a write since it was last empty.
   bool overloaded() const { return overloaded_; }
   // False during an outage, when a queue says nothing about the load.
   bool Drains(Micros now) const { return now < drains_until_; }
@@ -98,53 +97,42 @@ class Pacer {
   }
   void Start(Share share) { in_flight_.Add(share); }
   void End(Share share) { in_flight_.Remove(share); }
+  void Drained(Share share) { current_.cost += share.cost; }  // it succeeded
 
   // A write has taken `latency`, and began with the cost `ahead` in flight, its
   // own included. A write that was retried says nothing about the path.
   void Measure(Share share, uint64_t ahead, Micros latency, Micros now,
-               bool retried = false) {
-    latency_ = std::max<Micros>(latency, 1);
-    drains_until_ = now + latency_ + kSecond;
-    if (!retried) {
-      const bool little = ahead < kLeastWindow + kLargeValueBytes;
-      base_ = std::min(latency_, little ? kLongestBase : base_);
-      if (ahead < kLeastWindow + share.cost) base_at_ = now;
-    }
-    const double rate =
-        static_cast<double>(ahead) / static_cast<double>(latency_);
-    rate_ += (rate - rate_) / 8;
-    // A quick write shows only that the window can be at least this large.
-    const auto fits =
-        static_cast<uint64_t>(rate * static_cast<double>(target()));
-    window_ = latency_ > target() ? fits : std::max(window_, fits);
-  }
+               bool retried = false);
 
   // What was measured holds no longer.
-  void Forget() {
-    window_ = options_.first_window;
-    latency_ = base_ = drains_until_ = 0;
-  }
+  void Forget();
 
-  void Wait(Share share) { waiting_.Add(share); }
+  void Wait(Share share, Micros now) {
+    if (waiting_.total() == 0) CountFrom(now);
+    waiting_.Add(share);
+  }
   void Leave(Share share) {
     waiting_.Remove(share);
     overloaded_ = overloaded_ && waiting_.total() > 0;
   }
   // Call it before a write that has run out of time leaves the queue.
   void NoteOverload() { overloaded_ = waiting_.total() > 0; }
-  // Whether a new write must be rejected, because the queue has proved too long
-  // and the write would wait for more than `longest`.
-  bool Rejects(Lane lane, Micros longest, Micros now) const {
-    return overloaded_ && Drains(now) &&
-           static_cast<double>(waiting_.CostUpTo(lane)) >
-               rate_ * static_cast<double>(longest);
-  }
+  // Whether a new write must be rejected, because it would wait for most of the
+  // time that it has `left`, or for more than `longest` during overload.
+  bool Rejects(Lane lane, Micros left, Micros longest, Micros now);
 
  private:
   static constexpr Micros kSecond = 1'000'000;
   static constexpr Micros kLongestBase = kSecond;
   static constexpr Micros kBaseLifetime = 10 * kSecond;
 
+  // The cost that has drained since a time at which writes were waiting.
+  struct Drain {
+    Micros since = 0;
+    uint64_t cost = 0;
+  };
+
+  void CountFrom(Micros now) { previous_ = current_ = {.since = now}; }
   // A full window hides that the path has become quicker, so it is drained.
   bool NeedsBase(Micros now) const {
     return 4 * base_ > options_.target && now > base_at_ + kBaseLifetime &&
@@ -155,7 +143,8 @@ class Pacer {
   Load in_flight_;
   Load waiting_;
   uint64_t window_;
-  double rate_ = 0;  // cost per microsecond, while the window is full
+  Drain previous_;  // for about a second, until the current one began
+  Drain current_;
   Micros latency_ = 0;
   Micros drains_until_ = 0;
   Micros base_ = 0;  // the latency of a write that has little ahead of it

@@ -22,7 +22,8 @@ uint64_t RetryFingerprint(const Operation& write) {
 }  // namespace
 
 bool RetryTable::Join(Operation* write, Turn& turn) {
-  if (write->session == 0 || KV739_PLANTED(V5_retry_is_proposed_again) || KV739_PLANTED(V6_retries_multiply_the_backlog)) {
+  if (write->session == 0 || KV739_PLANTED(V5_retry_is_proposed_again) ||
+      KV739_PLANTED(V6_retries_multiply_the_backlog)) {
     return false;
   }
   const uint64_t fingerprint = RetryFingerprint(*write);

@@ -59,7 +59,8 @@ bool WriteBacklog::RejectIfFull(Operation& write, Turn& turn) {
       turn.now_nanos - lanes_[lane].front().since_nanos > left) {
     pacer_.NoteOverload();
   } else if (!pacer_.Rejects(
-                 lane, MicrosOf(std::min(left / 2, kStandingBacklogNanos)),
+                 lane, MicrosOf(left),
+                 MicrosOf(std::min(left / 2, kStandingBacklogNanos)),
                  MicrosOf(turn.now_nanos))) {
     return false;
   }
@@ -77,7 +78,7 @@ bool WriteBacklog::Hold(Operation* write, Turn& turn) {
   if (RejectIfFull(*write, turn)) return true;
   if (share.lane == Lane::kLarge) large_numbers_.push_back(arrived_);
   write->Enter(Phase::kQueue, turn.now_nanos);
-  pacer_.Wait(share);
+  pacer_.Wait(share, MicrosOf(turn.now_nanos));
   lanes_[share.lane].push_back({std::move(*write), turn.now_nanos});
   return true;
 }
@@ -111,7 +112,8 @@ bool WriteBacklog::HasRoom(Lane lane, const Turn& turn) const {
   return pacer_.HasRoom(
              lane, MicrosOf(turn.now_nanos),
              /*stalled=*/SilentNanos(turn) > 2 * NanosOf(pacer_.target())) ||
-         KV739_PLANTED(V6_leader_proposes_every_write) || KV739_PLANTED(V6_retries_multiply_the_backlog);
+         KV739_PLANTED(V6_leader_proposes_every_write) ||
+         KV739_PLANTED(V6_retries_multiply_the_backlog);
 }
 
 // The rejection must reach the caller while it still waits, and a write that
@@ -122,19 +124,17 @@ bool WriteBacklog::HasRunOutOfTime(const Waiting& waiting,
   const uint64_t left = NanosLeft(waiting.write, waiting.since_nanos, turn);
   // Otherwise one slow commit could reject all later writes unmeasured.
   if (waited == 0) return left == 0;
-  return left <= waited / 16 + 2 * NanosOf(pacer_.latency()) ||
-         (pacer_.overloaded() && waited > 2 * kStandingBacklogNanos &&
-          pacer_.Drains(MicrosOf(turn.now_nanos)));
+  return left <= waited / 16 + 2 * NanosOf(pacer_.latency());
 }
 
 void WriteBacklog::Reject(Operation& write, Turn& turn) {
   KV739_PROBE(server_rejects_a_write_for_its_backlog);
   overloaded_until_ = turn.now_nanos + kOverloadReportNanos;
-  kv::Result rejection = replica_.Refusal(
-      write, kv::Code::kOverloaded,
-      absl::StrCat("group ", replica_.group.value(),
-                   " is overloaded, and the write would wait too long; retry "
-                   "later, or write less"));
+  // It is short, because rejections share the link that may be the limit.
+  kv::Result rejection =
+      replica_.Refusal(write, kv::Code::kOverloaded,
+                       absl::StrCat("group ", replica_.group.value(),
+                                    " is overloaded; retry later"));
   rejection.subcode = kv::Subcode::kBacklog;
   turn.Answer(write, std::move(rejection));
 }

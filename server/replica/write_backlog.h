@@ -41,6 +41,10 @@ class WriteBacklog {
   // ---- in flight ----
   void Start(Share share, const Turn& turn);
   void End(Share share);
+  void Committed(Share share) {
+    pacer_.Drained(share);
+    replica_.loop->committed_cost += share.cost;
+  }
   // The last write of a proposal was applied. `ahead` is the cost that was
   // proposed and unanswered at `proposed_nanos`.
   void Measure(Share share, uint64_t ahead, uint64_t proposed_nanos,

@@ -175,7 +175,7 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
     backlog_.Measure(last.share, last.ahead, last.proposed_nanos, last.timeline,
                      turn);
   }
-  replica_.loop->committed_cost += in_flight_.front().share.cost;
+  backlog_.Committed(in_flight_.front().share);
   Operation operation = TakeInFlight();
   if (proposed != raft::LogPosition{entry.term, entry.index}) {
     // Replaced by another leader's entry: it has not and will not happen.

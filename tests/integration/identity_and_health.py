@@ -6,6 +6,7 @@
 The exit status is 77 if there are no network namespaces.
 """
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -273,6 +274,27 @@ class Health(Case):
         self.assertGreaterEqual(self.metric(2, "kv739_durable_index"), last)
         sent = json.loads(subprocess.check_output(["tc", "-j", "-s", "qdisc", "show", *link]))
         self.assertLess(sent[0]["bytes"], 1.3 * values * size)
+
+    def expect_a_handover_under_load(self, *slow_link):
+        """Probes still succeed on that link, but it cannot carry the writes."""
+        self.start_all()
+        self.lead(0)
+        subprocess.check_call([*slow_link, "root", "tbf", "rate", "2mbit", "burst", "16kb",
+                               "latency", "100ms"])
+        with concurrent.futures.ThreadPoolExecutor(16) as writers:
+            def has_handed_over():
+                list(writers.map(lambda n: self.redis(1 + n % 2, "SET", f"key{n}", "v" * 4000),
+                                 range(200)))
+                return "because this server's link holds up commits" in self.running[0].output()
+            wait_for("a handover", has_handed_over)
+        wait_for("another leader", lambda: self.cluster.leaders().get(0) in (1, 2))
+        self.set(1, "key", "value")
+
+    def test_a_leader_with_a_slow_outgoing_link_hands_over(self):
+        self.expect_a_handover_under_load(*self.hosts[0].enter, "tc", "qdisc", "add", "dev", "eth0")
+
+    def test_a_leader_with_a_slow_incoming_link_hands_over(self):
+        self.expect_a_handover_under_load("tc", "qdisc", "add", "dev", self.hosts[0].link)
 
     def test_a_leader_with_a_slow_disk_hands_over(self):
         control = self.home / "shim"

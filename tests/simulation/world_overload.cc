@@ -23,7 +23,9 @@ class Overload : public Workload {
       : Workload(world, seed, "P53"),
         stalls_(random_.Chance(1, 2)),
         value_bytes_(random_.Chance(1, 4) ? 10'000 : 4'000),
-        percent_(stalls_ ? 60 : random_.Chance(1, 2) ? 200 : 1000) {}
+        percent_(stalls_                ? 60
+                 : random_.Chance(1, 2) ? 200
+                                        : 1000) {}
 
   void Start() override {
     After(4 * kSecond, [this] {  // the cluster has formed
@@ -77,7 +79,8 @@ class Overload : public Workload {
     const auto servers = static_cast<int>(world_->servers().size());
     for (int from = 0; from < servers; ++from) {
       for (int to = 0; to < servers; ++to) {
-        if (from != to) world_->net().Limit(from, to, bytes_per_s, 60 * kSecond);
+        if (from != to)
+          world_->net().Limit(from, to, bytes_per_s, 60 * kSecond);
       }
     }
   }
@@ -123,8 +126,8 @@ class Overload : public Workload {
     leader->Deliver([this, leader] {
       leader->host()->CollectStats([this](const server::HostStats& stats) {
         const server::Bottleneck limit = stats.replicas.front().overload;
-        if (limit == (stalls_ ? server::Bottleneck::kNone
-                              : server::Bottleneck::kLink)) {
+        if (limit ==
+            (stalls_ ? server::Bottleneck::kNone : server::Bottleneck::kLink)) {
           return;
         }
         Fail(absl::StrCat("the leader reports the limit ",
@@ -140,7 +143,8 @@ class Overload : public Workload {
     const uint64_t least =
         stalls_ ? offered_
                 : Capacity() * (kLoadNanos - kCountFrom) / kSecond * 9 / 10;
-    if (succeeded_ >= least && 100 * unknown_ < offered_ && terms_.size() <= 2) {
+    if (succeeded_ >= least && 100 * unknown_ < offered_ &&
+        terms_.size() <= 2) {
       return;
     }
     Fail(absl::StrCat("at ", percent_, " % of the capacity, ", succeeded_,

@@ -417,7 +417,8 @@ void DrawGroupSizes(const Options& options, Profile* p) {
   }
   if (p->old_server >= 0) Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   // These allow no change of leader, and know who is in the first group.
-  if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp) || p->has(Fault::kOverload)) {
+  if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp) ||
+      p->has(Fault::kOverload)) {
     Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   }
   // These count on the servers that each group has.
@@ -523,8 +524,8 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom unused(0);  // for kinds that are drawn below
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kOverload) ? unused :
-        i >= static_cast<size_t>(Fault::kStandby)      ? standby
+        i == static_cast<size_t>(Fault::kOverload)     ? unused
+        : i >= static_cast<size_t>(Fault::kStandby)    ? standby
         : i == static_cast<size_t>(Fault::kViews)      ? views
         : i > static_cast<size_t>(Fault::kColdKeys)    ? unused
         : i == static_cast<size_t>(Fault::kColdKeys)   ? cold

@@ -96,8 +96,7 @@ void Sickness::Check() {
     }
     TryWrite(group.id);
     // A new leader syncs its vote, its first entry and then the write.
-    Require(Commits(group.id),
-            world_->now() < known_by_ ? 3 * sync_nanos_ : 0);
+    Require(Commits(group.id), world_->now() < known_by_ ? 3 * sync_nanos_ : 0);
   }
   for (const auto& server : world_->servers()) {
     if (server->index() == sick_) continue;

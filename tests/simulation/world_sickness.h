@@ -61,7 +61,7 @@ class Sickness {
   int peer_ = -1;  // at the other end of its only bad link
   uint64_t recovered_by_ = 0;
   uint64_t longest_gap_ = 0;
-  uint64_t sync_nanos_ = 0;              // of a slow disk
+  uint64_t sync_nanos_ = 0;         // of a slow disk
   uint64_t known_by_ = UINT64_MAX;  // 15 s after the sick server first leads
   std::map<std::string, uint64_t> met_at_;
   std::map<std::string, std::string> why_not_;

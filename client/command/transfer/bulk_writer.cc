@@ -202,7 +202,8 @@ void BulkWriter::Complete(Write* write, int code) {
   progressed_ = progressed_ || code >= 0;
   // The window may hold more than the cluster commits within the timeout.
   const bool waits = (code == KV739_E_OVERLOADED || code == KV739_E_TIMEOUT) &&
-                     !failed() && (sent_ > 0 || std::exchange(progressed_, false));
+                     !failed() &&
+                     (sent_ > 0 || std::exchange(progressed_, false));
   if (waits) {
     deferred_.push_back(write);
   } else {
@@ -214,7 +215,10 @@ void BulkWriter::Complete(Write* write, int code) {
   }
   std::vector<Write*> ready = TakeReady();
   // Two for each success, so that the writes in flight can grow again.
-  for (int n = code >= 0 ? 2 : sent_ == 0 ? 1 : 0; n > 0 && !deferred_.empty(); --n) {
+  for (int n = code >= 0    ? 2
+               : sent_ == 0 ? 1
+                            : 0;
+       n > 0 && !deferred_.empty(); --n) {
     ready.push_back(deferred_.front());
     deferred_.pop_front();
     ++sent_;

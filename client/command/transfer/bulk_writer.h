@@ -1,7 +1,8 @@
 // Writes many records to a cluster, in batches and with many in flight. Records
 // of one key take effect in the order in which they were added. lib739kv
 // retries each write until its timeout, and so does this class for as long as
-// others succeed. After the first one that fails, nothing more is sent. Memory is bounded: Add() blocks while the window is full.
+// others succeed. After the first one that fails, nothing more is sent. Memory
+// is bounded: Add() blocks while the window is full.
 //
 // Threads: one calls the methods; lib739kv's thread completes the writes.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_BULK_WRITER_H_

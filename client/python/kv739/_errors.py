@@ -77,7 +77,7 @@ class NamespaceFull(Denied):
 
 
 class Overloaded(Error):
-    """This client has too many pending operations (see max_pending)."""
+    """The group is overloaded, or this client has reached max_pending. Nothing took effect."""
 
     code = -11
     retryable = True
