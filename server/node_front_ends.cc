@@ -29,7 +29,11 @@ NodeFrontEnds::NodeFrontEnds(const NodeConfig& config, NodeIdentity* identity,
       maps_(*identity->maps()),
       credentials_(identity->credentials()),
       rpc_(replication->rpc()),
-      host_(replication->host()) {}
+      host_(replication->host()),
+      monitor_(&maps_, &host_->neighbors(), [replication] {
+        return AbilityOf(replication->readiness()->Poll(
+            replication->readiness_sources(), MonotonicTime()));
+      }) {}
 
 absl::Status NodeFrontEnds::Start() {
   MakeGateway();
@@ -37,7 +41,23 @@ absl::Status NodeFrontEnds::Start() {
   StartHttp();
   if (absl::Status status = StartRedis(); !status.ok()) return status;
   if (IsReachableFromNetwork()) identity_->security()->SetReachable();
+  TickMonitor();
+  monitor_thread_.Start();
   return absl::OkStatus();
+}
+
+// The Redis listener reads the monitor itself. The metrics port keeps its
+// clients, because they ask about this very server.
+void NodeFrontEnds::TickMonitor() {
+  monitor_thread_.After(ServingMonitor::kTick, [this] { TickMonitor(); });
+  const bool sends_away = monitor_.Tick();
+  rpc_->SetInTrouble(monitor_.IsInTrouble());
+  if (!sends_away) return;
+  static LogLimit limit(60);
+  limit.Log(LogLevel::kInfo, EventType::kServer,
+            "closing client connections, because this server cannot serve");
+  rpc_->SendClientsAway();
+  if (http_ != nullptr) http_->SendClientsAway();
 }
 
 std::string NodeFrontEnds::AddressFromHere() const {
@@ -167,11 +187,7 @@ absl::Status NodeFrontEnds::StartRedis() {
        [this](raft::GroupId group) {
          return replication_->host()->LeaderOf(group) == self_.id;
        },
-       {self_.id, &maps_, &host_->neighbors(), rpc_->transport(),
-        [this] {
-          return AbilityOf(replication_->readiness()->Poll(
-              replication_->readiness_sources(), MonotonicTime()));
-        },
+       {self_.id, &maps_, &host_->neighbors(), rpc_->transport(), &monitor_,
         [this] { return replication_->TakeNotices(); }}});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
@@ -225,6 +241,7 @@ void NodeFrontEnds::EndKeepAlive() {
 }
 
 void NodeFrontEnds::StopHttp() {
+  monitor_thread_.Stop();
   http_.reset();  // after the responses that are due
   if (gateway_ != nullptr) gateway_->Stop();
 }

@@ -1,4 +1,5 @@
-// Owns the ports of a server for HTTP, metrics and Redis.
+// Owns the ports of a server for HTTP, metrics and Redis, and the thread that
+// sends clients away while the server cannot serve.
 //
 // Threads: one starts and stops it.
 #ifndef KV739_SERVER_NODE_FRONT_ENDS_H_
@@ -12,6 +13,8 @@
 #include "server/frontend/redis/setup.h"
 #include "server/http/server.h"
 #include "server/metrics/metrics.h"
+#include "server/metrics/serving_monitor.h"
+#include "server/net/poller.h"
 #include "server/node_replication.h"
 
 namespace kv739::server {
@@ -39,6 +42,7 @@ class NodeFrontEnds {
   absl::Status StartMetrics();
   void StartHttp();
   absl::Status StartRedis();
+  void TickMonitor();
   bool IsReachableFromNetwork() const;
   std::vector<PeerConnectionStats> PeerStats() const;
   // Where a client in this process reaches this server.
@@ -57,10 +61,12 @@ class NodeFrontEnds {
 
   const std::shared_ptr<RedisCounts> redis_counts_ =
       std::make_shared<RedisCounts>();
+  ServingMonitor monitor_;
   std::unique_ptr<http_frontend::Gateway> gateway_;
   std::unique_ptr<MetricsServer> metrics_;
   std::unique_ptr<http::Server> http_;      // null: its port was not to be had
   std::unique_ptr<redis::FrontEnd> redis_;  // null: off
+  Poller monitor_thread_;
 };
 
 }  // namespace kv739::server

@@ -1,5 +1,6 @@
 #include "server/frontend/rpc_server.h"
 
+#include <grpcpp/alarm.h>
 #include <grpcpp/resource_quota.h>
 #include <grpcpp/server_builder.h>
 #include <unistd.h>
@@ -16,6 +17,13 @@
 #include "server/rpc/reflection.h"
 
 namespace kv739::server {
+
+// grpc_core::Server::SendGoaways(), which sends a graceful GOAWAY on every
+// connection. gRPC's public interface can do that only by shutting down. It is
+// weak so that the server also links with a gRPC that does not export it.
+[[gnu::weak]] void SendGrpcGoaways(grpc_server* server) asm(
+    "_ZN9grpc_core6Server11SendGoawaysEv");
+
 namespace {
 
 constexpr char kKeyValueName[] = "kv739.v1.KeyValue";
@@ -33,7 +41,7 @@ int MaxConnectionAgeMs(const RpcServerOptions& options) {
   if (options.access->tls() != nullptr && options.tls_connection_age_s != 0) {
     age = options.tls_connection_age_s * 1000;
   }
-  // gRPC has no other way to move clients off a server that is still serving.
+  // This moves clients off a server that is still serving.
   if (options.stop_delay_ms != 0) {
     age = std::min(age, std::max(options.stop_delay_ms / 3, 1000U));
   }
@@ -179,6 +187,12 @@ void RpcServer::Accept(std::vector<Socket> sockets) {
     clients_->Accept(std::move(stream));
   };
   options.on_other = [this](Socket socket, int listener, bool tls) {
+    // Other servers and local commands need this very server.
+    FailedClients& failed = loop_->shared()->failed_clients;
+    if (failed.recording() && !IsOfCluster(socket.fd()) &&
+        failed.TakeRefusal(PeerAddress(socket.fd()))) {
+      return;
+    }
     if (options_.client_sockets != nullptr) {
       options_.client_sockets->Add(socket.fd());
     }
@@ -188,14 +202,16 @@ void RpcServer::Accept(std::vector<Socket> sockets) {
                                const absl::Status& why) {
     options_.access->Note(nullptr, from, "connect", "", why);
   };
-  options.is_of_cluster = [this](int fd) {
-    return ComesFromThisHost(fd) || transport_->ComesFromPeer(fd);
-  };
+  options.is_of_cluster = [this](int fd) { return IsOfCluster(fd); };
   acceptor_ = std::make_unique<Acceptor>(poller_.get(), std::move(options));
   poller_->SetTurnEnd([this] { transport_->EndTurn(); });
   acceptor_->Start(std::move(sockets));
   WatchClock();
   poller_->Start();
+}
+
+bool RpcServer::IsOfCluster(int fd) const {
+  return ComesFromThisHost(fd) || transport_->ComesFromPeer(fd);
 }
 
 void RpcServer::WatchClock() {
@@ -298,6 +314,21 @@ void RpcServer::UpdateHealth() {
   }
 }
 
+void RpcServer::SendClientsAway() {
+  clients_->SendClientsAway();
+  loop_->shared()->failed_clients.OnGoAway();
+  // gRPC's core needs the execution context that its callbacks have. The
+  // callback runs even though the alarm is destroyed.
+  grpc::Alarm().Set(AtOnce(), [this, shared = loop_->shared()](bool /*ok*/) {
+    const OpPass pass(&shared->gate);
+    if (!pass) return;
+    if (SendGrpcGoaways != nullptr) SendGrpcGoaways(server_->c_server());
+    loop_->Post([this] {
+      key_value_->EndStreams("this server cannot serve; use another server");
+    });
+  });
+}
+
 void RpcServer::Shutdown(absl::Time deadline) {
   if (stopped_ || loop_ == nullptr) return;
   stopped_ = true;
@@ -308,7 +339,7 @@ void RpcServer::Shutdown(absl::Time deadline) {
     clients_->BeginStop();
     loop_->Post([this] {
       UpdateHealth();
-      key_value_->BeginStop();
+      key_value_->EndStreams("server is stopping");
       health_->BeginStop();
       snapshots_->BeginStop();
     });

@@ -122,6 +122,14 @@ class RpcServer {
 
   // Health says NOT_SERVING from now on; the rest goes on. Any thread.
   void BeginStop() { draining_.store(true); }
+  // Whether the server cannot serve right now. Any thread.
+  void SetInTrouble(bool in_trouble) {
+    loop_->shared()->failed_clients.SetRecording(in_trouble);
+  }
+  // Asks the gRPC and lib739kv clients that are connected now to leave.
+  // Requests in flight get their results, and new connections are served. Any
+  // thread, until Shutdown().
+  void SendClientsAway();
   // Refuses new calls, waits for those under way until the deadline, cancels
   // the rest, ends the peers' streams and joins the thread.
   void Shutdown(absl::Time deadline);
@@ -149,6 +157,7 @@ class RpcServer {
   explicit RpcServer(RpcServerOptions options);
   absl::Status Listen();
   void Accept(std::vector<Socket> sockets);
+  bool IsOfCluster(int fd) const;
   void OnTick();
   // On the peers' thread, which waits for nothing of gRPC's.
   void WatchClock();

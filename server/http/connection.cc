@@ -39,6 +39,8 @@ using SteadyClock = std::chrono::steady_clock;
 // How long what a client still sends is taken and thrown away after our last
 // word: closed at once, the answer would be lost with it.
 constexpr absl::Duration kLeaveTime = absl::Seconds(2);
+// A client that was active more recently may have a request on its way.
+constexpr absl::Duration kQuietTime = absl::Seconds(1);
 constexpr absl::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
 // A shorter answer is one packet as it is.
 constexpr size_t kWorthGzip = 1400;
@@ -116,6 +118,12 @@ class BeastConnection final
     finishing_ = true;
     if (state_ == State::kIdle || state_ == State::kReceiving) Close();
     Guarded([this] { OnWake(); });
+  }
+
+  void SendAway() override {
+    sent_away_ = true;
+    const bool is_quiet = state_ == State::kIdle && in_state() >= kQuietTime;
+    if (is_quiet || (producer_ != nullptr && is_read_)) Finish();
   }
 
   State state() const override { return state_; }
@@ -601,7 +609,8 @@ class BeastConnection final
     DropRequest();
     response_lease_ = std::move(lease);
     if (response_lease_.bytes() > 0) WatchForStall(*parts_.response_memory);
-    if (finishing_ || *parts_.draining || !CertificateOutlastsIdleTime())
+    if (finishing_ || sent_away_ || *parts_.draining ||
+        !CertificateOutlastsIdleTime())
       keep_ = false;
     if (from_script_) RemovePasswordPrompt(&response);
     AskToReconnect(last_event_id_, &response);
@@ -700,6 +709,7 @@ class BeastConnection final
   std::string last_event_id_;
   bool keep_ = false;       // the connection, for another request
   bool finishing_ = false;  // the server takes no more
+  bool sent_away_ = false;  // the next response is the last
   std::string head_;        // of the answer
   std::string body_;
   std::shared_ptr<SharedChunk> shared_;

@@ -62,6 +62,8 @@ class Connection {
   virtual void Close() = 0;
   // Closes at once if no answer is due, and else behind it.
   virtual void Finish() = 0;
+  // As Server::SendClientsAway().
+  virtual void SendAway() = 0;
   virtual State state() const = 0;
   // Its latest response has a Producer. It stays a follower between long polls.
   virtual bool is_follower() const = 0;

@@ -87,6 +87,13 @@ class Server::Impl {
                    .accepts_per_turn = kAcceptsAtOnce}) {}
 
   void EndKeepAlive() { *draining_ = true; }
+  void SendClientsAway() {
+    worker_->Post([this] {
+      // A copy, because connections remove themselves when they close.
+      const auto all = connections_;
+      for (const auto& connection : all) connection->SendAway();
+    });
+  }
   ~Impl() {
     worker_->Post([this] { Finish(); });
     if (started_) finished_.WaitForNotificationWithTimeout(limits_.stop_time);
@@ -227,6 +234,7 @@ Server::Server(const Limits& limits,
 Server::~Server() = default;
 std::shared_ptr<Worker> Server::worker() const { return impl_->worker(); }
 void Server::EndKeepAlive() { impl_->EndKeepAlive(); }
+void Server::SendClientsAway() { impl_->SendClientsAway(); }
 void Server::SetHooks(Hooks hooks) { impl_->SetHooks(std::move(hooks)); }
 void Server::Route(const std::string& method, const std::string& path,
                    Handler handler) {

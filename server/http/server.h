@@ -55,6 +55,10 @@ class Server {
   // From now on, each response tells its client to close the connection, so
   // that a load balancer can move it. Any thread.
   void EndKeepAlive();
+  // Ends the connections that are open now, without losing a response: the next
+  // one is the last. Streams, long polls and quiet connections end at once. Any
+  // thread.
+  void SendClientsAway();
 
  private:
   class Impl;

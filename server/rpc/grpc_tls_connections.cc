@@ -22,7 +22,8 @@ uint64_t SocketCookie(int fd) {
                                                                     : 0;
 }
 
-// The same text for PeerAddress() and for gRPC's "ipv6:%5B::1%5D:50051".
+}  // namespace
+
 std::string CanonicalPeer(absl::string_view peer) {
   const std::string bare = absl::StrReplaceAll(peer, {{"ipv4:", ""},
                                                       {"ipv6:", ""},
@@ -36,8 +37,6 @@ std::string CanonicalPeer(absl::string_view peer) {
   if (absl::StrContains(host, '.')) absl::ConsumePrefix(&host, "::ffff:");
   return absl::StrCat(host, bare.substr(colon));
 }
-
-}  // namespace
 
 void GrpcTlsConnections::Add(int fd) {
   const std::string peer = CanonicalPeer(PeerAddress(fd));

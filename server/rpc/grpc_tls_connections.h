@@ -20,6 +20,9 @@
 
 namespace kv739::server {
 
+// The same text for PeerAddress() and for gRPC's "ipv6:%5B::1%5D:50051".
+std::string CanonicalPeer(absl::string_view peer);
+
 class GrpcTlsConnections {
  public:
   // Before gRPC gets the socket.

@@ -29,6 +29,7 @@
 #include "server/host/request_handler.h"
 #include "server/request/dispatcher.h"
 #include "server/rpc/callers.h"
+#include "server/rpc/failed_clients.h"
 
 namespace kv739::server {
 
@@ -79,6 +80,13 @@ struct RpcShared {
   std::atomic<bool> stopping{false};   // new requests are refused
 
   std::shared_ptr<RequestCounts> counts = std::make_shared<RequestCounts>();
+
+  FailedClients failed_clients;
+  // Adds the client of a call that has not finished yet, if they are recorded.
+  void NoteFailure(const grpc::ServerContextBase& context) {
+    if (!failed_clients.recording()) return;
+    if (const OpPass pass(&gate); pass) failed_clients.Add(context.peer());
+  }
 
   // Calls whose end an orderly stop waits for.
   void CallBegins();

@@ -61,6 +61,7 @@ class DataCall : public UnaryCall<Request, Response> {
   }
   void Fail(const kv::Result& reply) {
     this->shared()->counts->Add(FrontEnd::kGrpc, reply.code);
+    this->shared()->NoteFailure(this->context());
     v1::Error error;
     EncodeError(reply, &error);
     this->AddTrailer(kErrorTrailer, error.SerializeAsString());

@@ -234,11 +234,11 @@ void KeyValueService::ArmStream() {
   stream->Arm(&service_);
 }
 
-void KeyValueService::BeginStop() {
+void KeyValueService::EndStreams(const std::string& why) {
   for (const std::shared_ptr<OperationStream>& stream : streams_) {
-    stream->BeginStop();
+    stream->End(why);
   }
-  watches_.BeginStop();
+  watches_.EndAll(why);
 }
 
 void KeyValueService::Release() {

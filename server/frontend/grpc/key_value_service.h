@@ -13,6 +13,7 @@
 #define KV739_SERVER_KEY_VALUE_SERVICE_H_
 
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
@@ -50,7 +51,7 @@ class KeyValueService {
   void Start();
   void Tick() { watches_.Tick(); }
   // Streams end when what is under way is answered.
-  void BeginStop();
+  void EndStreams(const std::string& why);
   void Release();
 
  private:

@@ -40,11 +40,7 @@ void OperationStream::OnAccepted(bool ok) {
   open_ = true;
   shared_->CallBegins();
   hooks_.accepted();
-  if (shared_->stopping.load()) {
-    stopping_ = true;
-    FinishIfDone();
-    return;
-  }
+  if (shared_->stopping.load()) return End("server is stopping");
   absl::StatusOr<Caller> caller = loop_->callers()->Of(*context_);
   refusal_ = caller.ok() ? loop_->callers()->access().CheckKnown(*caller)
                          : caller.status();
@@ -174,9 +170,10 @@ void OperationStream::OnWritten(bool ok) {
   FinishIfDone();
 }
 
-void OperationStream::BeginStop() {
-  stopping_ = true;
-  if (open_) FinishIfDone();
+void OperationStream::End(std::string why) {
+  if (!open_) return;
+  end_reason_ = std::move(why);
+  FinishIfDone();
 }
 
 void OperationStream::FinishIfDone() {
@@ -186,15 +183,15 @@ void OperationStream::FinishIfDone() {
     const std::lock_guard lock(mutex_);
     if (writing_ != nullptr) return;
     if (!results_.broken() &&
-        !((input_over_ || stopping_) && results_.idle())) {
+        !((input_over_ || end_reason_) && results_.idle())) {
       return;
     }
     results_.Break();
   }
   if (!refusal_.ok()) {
     status = ToGrpcStatus(refusal_);
-  } else if (stopping_ && !input_over_) {
-    status = grpc::Status(grpc::StatusCode::UNAVAILABLE, "server is stopping");
+  } else if (end_reason_ && !input_over_) {
+    status = grpc::Status(grpc::StatusCode::UNAVAILABLE, *end_reason_);
   }
   OpPass pass(&shared_->gate);
   if (!pass) return;

@@ -49,8 +49,9 @@ class OperationStream final
 
   // Waits for a client.
   void Arm(UnaryMethods* service);
-  // Ends when all operations under way are answered.
-  void BeginStop();
+  // If it is open, ends as UNAVAILABLE when all operations under way are
+  // answered.
+  void End(std::string why);
   // After the loop has ended: lets go of what belongs to gRPC.
   void Release();
 
@@ -105,7 +106,7 @@ class OperationStream final
   bool reading_ = false;
   bool read_paused_ = false;
   bool input_over_ = false;
-  bool stopping_ = false;
+  std::optional<std::string> end_reason_;
   bool finishing_ = false;
   bool finished_ = false;
   absl::Status refusal_;  // why input is over, when it is our doing

@@ -106,6 +106,8 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
     if (!ok) return Remove();  // OnDone() does not come
     open_ = true;
     owner_->Arm();
+    // At a server that cannot serve, it may not fail before the next GOAWAY.
+    loop_->shared()->NoteFailure(*context_);
     if (std::optional<kv::Result> rejection = Open())
       return End(*std::move(rejection));
     Pump();
@@ -283,9 +285,9 @@ void WatchStreams::Tick() {
   }
 }
 
-void WatchStreams::BeginStop() {
+void WatchStreams::EndAll(const std::string& why) {
   for (const std::shared_ptr<Stream>& stream : streams_) {
-    stream->End(StoppingFailure());
+    stream->End(kv::Failure(kv::Code::kUnavailable, why));
   }
 }
 

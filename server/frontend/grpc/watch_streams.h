@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <string>
 
 #include "absl/container/flat_hash_set.h"
 #include "server/request/result_queue.h"
@@ -35,8 +36,8 @@ class WatchStreams {
 
   void Start();
   void Tick();
-  // Ends all streams.
-  void BeginStop();
+  // Ends the open streams as UNAVAILABLE.
+  void EndAll(const std::string& why);
   void Release();
 
  private:

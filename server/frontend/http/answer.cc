@@ -102,7 +102,8 @@ http::Response EmptyAnswer(int status) {
 }
 
 http::Response Stopping() {
-  return http::Error(503, "stopping", "this server is stopping",
+  return http::Error(503, "stopping",
+                     "this server is stopping, or cannot serve",
                      "use another server");
 }
 

@@ -70,6 +70,15 @@ void ClientConnection::BeginStop() {
   EndIfDone();
 }
 
+void ClientConnection::SendAway() {
+  if (!greeted_) return;  // its client would take the server for an older one
+  {
+    const std::lock_guard lock(mutex_);
+    sent_away_ = true;
+  }
+  EndIfDone();
+}
+
 void ClientConnection::EndIfDone() {
   {
     const std::lock_guard lock(mutex_);

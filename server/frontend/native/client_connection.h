@@ -69,6 +69,9 @@ class ClientConnection final
   void Start();
   // Refuses operations and ends once those before are answered.
   void BeginStop();
+  // Ends as soon as no operation is in flight. Until then it takes further
+  // ones, because a long poll may be waiting at a group that still works.
+  void SendAway();
   void End(const absl::Status& why);
   // It holds large events, and has sent nothing since the last call.
   bool IsStalled();
@@ -91,7 +94,9 @@ class ClientConnection final
   void EndIfDone();
 
   // mutex_ is held, for these.
-  bool IsDone() const { return stopping_ && !sending_ && results_.idle(); }
+  bool IsDone() const {
+    return (stopping_ || sent_away_) && !sending_ && results_.idle();
+  }
   void WaitForEvents();
 
   Owner* const owner_;  // outlives the connection's end
@@ -115,10 +120,11 @@ class ClientConnection final
   Poller::WatchId watch_ = 0;
   uint32_t events_ = 0;    // that are waited for
   bool stopping_ = false;  // new operations are refused
-  bool paused_ = false;    // nothing is read
-  bool sending_ = false;   // somebody sends, or something is kept
-  bool keeps_ = false;     // writer_ has a rest that the socket did not take
-  FrameWriter writer_;     // of whoever has made sending_ true
+  bool sent_away_ = false;
+  bool paused_ = false;   // nothing is read
+  bool sending_ = false;  // somebody sends, or something is kept
+  bool keeps_ = false;    // writer_ has a rest that the socket did not take
+  FrameWriter writer_;    // of whoever has made sending_ true
   std::deque<std::pair<FrameType, std::string>> sayings_;
   // All requests for the map that wait get the newest one, so one copy is kept.
   uint64_t maps_due_ = 0;

@@ -56,6 +56,13 @@ void ClientPort::BeginStop() {
   });
 }
 
+void ClientPort::SendClientsAway() {
+  poller_.Post([this] {
+    const auto connections = connections_;
+    for (const auto& connection : connections) connection->SendAway();
+  });
+}
+
 void ClientPort::Stop() {
   poller_.Stop();
   const auto connections = std::exchange(connections_, {});

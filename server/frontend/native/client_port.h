@@ -2,7 +2,8 @@
 // operations that have come in a turn and hands them over together, as RpcLoop
 // does for gRPC.
 //
-// Threads: Accept(), Start() and BeginStop() any; Stop() ends the thread.
+// Threads: Accept(), Start(), BeginStop() and SendClientsAway() any; Stop()
+// ends the thread.
 #ifndef KV739_SERVER_CLIENT_PORT_H_
 #define KV739_SERVER_CLIENT_PORT_H_
 
@@ -38,6 +39,8 @@ class ClientPort final : public ClientConnection::Owner {
   void Start(RequestHandler* handler);
   // Connections end when what is under way on them is answered.
   void BeginStop();
+  // The connections that are open now end when they are idle.
+  void SendClientsAway();
   void Stop();
 
  private:

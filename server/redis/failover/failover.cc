@@ -9,21 +9,6 @@
 
 namespace kv739::redis {
 
-// It misses most replicas, and does not reach most other servers either.
-bool Failover::IsCutOff() const {
-  const auto map = parts_.maps->Get();
-  const auto vote = [this](raft::NodeId id) {
-    return parts_.neighbors->IsThere(id) ? 1 : -1;
-  };
-  int replicas = 0;
-  int others = -1;
-  for (const kv::GroupInfo& group : map->groups)
-    for (const raft::NodeId id : group.members) replicas += vote(id);
-  for (const kv::NodeInfo& node : map->nodes)
-    if (node.state != kv::NodeState::kLeft) others += vote(node.id);
-  return replicas < 0 && others <= 0;
-}
-
 void Failover::Refresh() {
   for (const auto& [from, payload] : parts_.take_notices()) {
     std::optional<Server> notice = kv::DecodeFields<Server>(payload);
@@ -33,12 +18,12 @@ void Failover::Refresh() {
       numeric_host_ = notice->receiver_host;
     servers_[from] = *std::move(notice);
   }
-  const server::Ability ability = parts_.ability();
+  const server::Ability ability = parts_.monitor->ability();
   State& own = servers_[parts_.self].own.state;
   own = unready_ticks_ < kPatienceTicks ? kWasReady : kUnready;
   if (MustDropClients()) own = kDown;
   if (ability == server::Ability::kReady) own = kReady;
-  if (IsCutOff()) own = kDown;
+  if (parts_.monitor->IsCutOff()) own = kDown;
   if (stopping_ || ability == server::Ability::kStopping) own = kStopping;
   view_.clear();
   const auto map = parts_.maps->Get();
@@ -106,11 +91,8 @@ std::vector<Switch> Failover::Tick(bool stopping) {
     return ticks = holds ? std::min(ticks + 1, kPatienceTicks) : 0;
   };
   const auto map = parts_.maps->Get();
-  const server::Ability ability = parts_.ability();
   stopping_ = stopping;
-  count(unready_ticks_, ability != server::Ability::kReady);
-  count(unable_ticks_, IsCutOff() || (ability == server::Ability::kUnable &&
-                                      map->nodes.size() > 1));
+  count(unready_ticks_, parts_.monitor->ability() != server::Ability::kReady);
   const kv::NodeInfo* const self = map->FindNode(parts_.self);
   if (names().empty() || self == nullptr) return {};
   std::erase_if(servers_, [&](const auto& one) {

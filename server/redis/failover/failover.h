@@ -1,4 +1,4 @@
-// Decides which server Redis clients should use, and when they must leave one.
+// Decides which server Redis clients should use.
 // See "Failover" in docs/internals/redis.md. Threads: the listener's.
 #ifndef KV739_SERVER_REDIS_FAILOVER_FAILOVER_H_
 #define KV739_SERVER_REDIS_FAILOVER_FAILOVER_H_
@@ -7,7 +7,7 @@
 #include <map>
 
 #include "server/membership/neighbors.h"
-#include "server/metrics/readiness.h"
+#include "server/metrics/serving_monitor.h"
 
 namespace kv739::redis {
 
@@ -21,9 +21,8 @@ struct Switch {
 
 class Failover {
  public:
-  static constexpr absl::Duration kTick = absl::Milliseconds(500);
-  // Shorter trouble, such as an election, moves no client that is connected.
-  static constexpr int kPatienceTicks = 8;
+  static constexpr absl::Duration kTick = server::ServingMonitor::kTick;
+  static constexpr int kPatienceTicks = server::ServingMonitor::kPatienceTicks;
   // A sentinel that loses a peer has this long to find itself cut off instead.
   static constexpr int kConfirmTicks = 3;
 
@@ -32,7 +31,7 @@ class Failover {
     const server::MapHolder* maps = nullptr;
     const server::Neighbors* neighbors = nullptr;
     server::Transport* transport = nullptr;
-    std::function<server::Ability()> ability;
+    const server::ServingMonitor* monitor = nullptr;
     std::function<std::map<raft::NodeId, std::string>()> take_notices;
     kv::Address address;             // for clients; an empty host is automatic
     std::vector<std::string> names;  // of masters; empty: this is no sentinel
@@ -41,7 +40,7 @@ class Failover {
 
   // Returns what subscribers must be told. It precedes the other calls.
   std::vector<Switch> Tick(bool stopping);
-  bool MustDropClients() const { return unable_ticks_ >= kPatienceTicks; }
+  bool MustDropClients() const { return parts_.monitor->MustDropClients(); }
   // None if no known server can serve. The client has reached `local_host`.
   std::optional<kv::Address> Master(absl::string_view name,
                                     const std::string& local_host);
@@ -76,7 +75,6 @@ class Failover {
     int silent_ticks = 0;
   };
 
-  bool IsCutOff() const;
   void Refresh();
   Seen See(raft::NodeId id) const;
   // States above `enough` count as equal. Null if all servers are down.
@@ -88,7 +86,6 @@ class Failover {
   std::map<raft::NodeId, int> lost_ticks_;  // until the loss is announced
   std::string numeric_host_;                // of this server, as a peer sees it
   int unready_ticks_ = kPatienceTicks;
-  int unable_ticks_ = 0;
   bool stopping_ = false;
 };
 

@@ -300,6 +300,25 @@ TEST_F(HttpServerTest, StreamsHaveTheirOwnLimitAndEndWithTheServer) {
   stop.join();
 }
 
+TEST_F(HttpServerTest, ClientsThatAreSentAwayGetTheirResponses) {
+  Start();
+  Client writer = Connected();
+  writer.Send(Post("/later", "value"));
+  ASSERT_TRUE(
+      all_here_.WaitForNotificationWithTimeout(absl::Seconds(kPatienceS)));
+  Client follower = Connected();
+  follower.Send(Get("/stream"));
+  EXPECT_THAT(follower.Answer(), StartsWith("HTTP/1.1 200"));
+  server_->SendClientsAway();
+  EXPECT_EQ(follower.Rest(), "3\r\nbye\r\n0\r\n\r\n");
+  Later(0)({});
+  EXPECT_THAT(writer.Rest(), AllOf(StartsWith("HTTP/1.1 200"),
+                                   HasSubstr("Connection: close\r\n")));
+  Client next = Connected();
+  next.Send(Get("/hello"));
+  EXPECT_THAT(next.Answer(), Not(HasSubstr("Connection: close")));
+}
+
 TEST_F(HttpServerTest, AChunkOfSeveralStreamsIsChargedOnce) {
   limits_.response_memory = 1 << 20;
   Start();

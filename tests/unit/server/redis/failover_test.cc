@@ -29,11 +29,12 @@ class RedisFailover : public testing::Test {
         : test(owner),
           n(position),
           neighbors({owner->ids_[n], 15}, &*owner->maps_, this),
+          monitor(&*owner->maps_, &neighbors, [this] { return ability; }),
           failover({owner->ids_[n],
                     &*owner->maps_,
                     &neighbors,
                     this,
-                    [this] { return ability; },
+                    &monitor,
                     [this] { return std::exchange(notices, {}); },
                     {"", 6379},
                     {"mymaster"}}) {
@@ -62,6 +63,8 @@ class RedisFailover : public testing::Test {
     std::map<raft::NodeId, std::string> notices;
     std::vector<std::string> announced;
     server::Neighbors neighbors;
+    server::ServingMonitor monitor;
+    int times_sent_away = 0;
     Failover failover;
   };
 
@@ -84,6 +87,7 @@ class RedisFailover : public testing::Test {
     for (; ticks > 0; --ticks) {
       for (Node& node : nodes_) {
         if (!node.runs) continue;
+        if (node.monitor.Tick()) ++node.times_sent_away;
         for (const Switch& one : node.failover.Tick(false))
           node.announced.push_back(one.from.host + " " + one.to.host);
       }
@@ -163,6 +167,32 @@ TEST_F(RedisFailover, OnlyTheMajorityAnnouncesAPartition) {
   Tick(2);
   EXPECT_EQ(Masters("any"), "012345");
   EXPECT_EQ(Dropping(), "");
+}
+
+TEST_F(RedisFailover, ClientsAreSentAwayRepeatedlyWhileTheTroubleLasts) {
+  Start(3, 3);
+  Node& node = nodes_[0];
+  node.side = 1;
+  Tick(Failover::kPatienceTicks - 1);
+  EXPECT_TRUE(node.monitor.IsInTrouble());
+  node.side = 0;
+  Tick(1);
+  EXPECT_FALSE(node.monitor.IsInTrouble());
+  node.side = 1;
+  Tick(Failover::kPatienceTicks - 1);
+  EXPECT_EQ(node.times_sent_away, 0);
+  Tick(1);
+  EXPECT_EQ(node.times_sent_away, 1);
+  Tick(Failover::kPatienceTicks);
+  EXPECT_EQ(node.times_sent_away, 2);
+  EXPECT_EQ(nodes_[1].times_sent_away, 0);
+}
+
+TEST_F(RedisFailover, ASingleServerKeepsItsClients) {
+  Start(1, 1);
+  nodes_[0].ability = Ability::kUnable;
+  Tick(kLong);
+  EXPECT_EQ(nodes_[0].times_sent_away, 0);
 }
 
 TEST_F(RedisFailover, OneBrokenLinkLosesNoServer) {

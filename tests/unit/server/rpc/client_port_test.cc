@@ -391,6 +391,34 @@ TEST_F(ClientPortTest, AStopWaitsForAnswers) {
   stop.join();
 }
 
+TEST_F(ClientPortTest, ClientsThatAreSentAwayGetTheirResults) {
+  Start();
+  RawClient client(server_->port());
+  client.Greet();
+  RawClient idle(server_->port());
+  idle.Greet();
+  client.Say(FrameType::kOperations, Gets(1, 1));
+  std::vector<Operation> operations = handler_.Take(1);
+  ASSERT_EQ(operations.size(), 1u);
+  server_->SendClientsAway();
+  EXPECT_FALSE(idle.Hear().has_value());
+
+  handler_.SetAnswer([](const Operation&) { return Found("served"); });
+  client.Say(FrameType::kOperations, Gets(2, 1));
+  EXPECT_EQ(client.Results(1).at(2).value, "served");
+  kv::Result reply = Found("late");
+  reply.tag = 1;
+  operations[0].sink->Deliver(std::move(reply));
+  operations[0].sink->Flush();
+  EXPECT_EQ(client.Results(1).at(1).value, "late");
+  EXPECT_FALSE(client.Hear().has_value());
+
+  RawClient next(server_->port());
+  next.Greet();
+  next.Say(FrameType::kOperations, Gets(3, 1));
+  EXPECT_EQ(next.Results(1).at(3).value, "served");
+}
+
 class Waited : public client::SyncOperation {
  public:
   using client::SyncOperation::SyncOperation;

@@ -803,6 +803,56 @@ TEST_F(RpcServiceTest, StopWaitsForCallsUnderWay) {
   EXPECT_TRUE(status.ok()) << status.error_message();
 }
 
+TEST_F(RpcServiceTest, ClientsThatAreSentAwayGetTheirResultsAndMayReturn) {
+  Start();
+  const auto put = [this] {
+    grpc::ClientContext context;
+    SetPatience(&context);
+    v1::WriteResponse response;
+    const grpc::Status status = stub_->Put(&context, {}, &response);
+    EXPECT_TRUE(status.ok()) << status.error_message();
+  };
+  std::thread caller(put);
+  std::vector<Operation> operations = handler_.Take(1);
+  server_->SendClientsAway();
+  EXPECT_TRUE(channel_->WaitForStateChange(
+      GRPC_CHANNEL_READY, absl::ToChronoTime(absl::Now() + kPatience)));
+  operations[0].sink->Deliver(kv::Result{.label = label::kPut});
+  operations[0].sink->Flush();
+  caller.join();
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
+  put();
+}
+
+TEST(FailedClients, AHostIsRefusedOnceForEachConnectionThatHasFailed) {
+  FailedClients clients;
+  clients.SetRecording(true);
+  clients.Add("ipv4:10.0.0.1:1000");
+  clients.Add("ipv4:10.0.0.1:1000");
+  clients.Add("ipv4:10.0.0.1:1001");
+  clients.Add("ipv6:%5Bfd00::1%5D:1000");
+  EXPECT_FALSE(clients.TakeRefusal("10.0.0.1:2000"));
+  clients.OnGoAway();
+  EXPECT_FALSE(clients.TakeRefusal("10.0.0.2:2000"));
+  EXPECT_TRUE(clients.TakeRefusal("[fd00::1]:2000"));
+  EXPECT_TRUE(clients.TakeRefusal("10.0.0.1:2001"));
+  EXPECT_TRUE(clients.TakeRefusal("10.0.0.1:2002"));
+  EXPECT_FALSE(clients.TakeRefusal("10.0.0.1:2003"));
+}
+
+TEST(FailedClients, RefusalsEndWithTheNextGoAwayOrWithTheTrouble) {
+  FailedClients clients;
+  clients.SetRecording(true);
+  clients.Add("ipv4:10.0.0.1:1000");
+  clients.OnGoAway();
+  clients.Add("ipv4:10.0.0.1:1000");  // a call that was in flight
+  clients.Add("ipv4:10.0.0.2:1000");
+  clients.OnGoAway();
+  EXPECT_FALSE(clients.TakeRefusal("10.0.0.1:2000"));
+  clients.SetRecording(false);
+  EXPECT_FALSE(clients.TakeRefusal("10.0.0.2:2000"));
+}
+
 TEST_F(RpcServiceTest, StopCancelsWhatIsNeverAnswered) {
   Start();
   grpc::Status status;

@@ -359,6 +359,25 @@ TEST_F(RpcStreamTest, StopAnswersWhatIsUnderWayAndEndsTheStream) {
   EXPECT_EQ(call_->Finish().error_code(), grpc::UNAVAILABLE);
 }
 
+TEST_F(RpcStreamTest, AStreamThatIsSentAwayEndsAfterItsResults) {
+  Start();
+  ASSERT_TRUE(call_->Write(Gets(0, 10)));
+  std::vector<Operation> operations = TakeExactly(10);
+  server_->SendClientsAway();
+  Answer(&operations);
+  Read(10);
+  v1::ResultBatch batch;
+  EXPECT_FALSE(call_->Read(&batch));
+  EXPECT_EQ(call_->Finish().error_code(), grpc::UNAVAILABLE);
+
+  handler_.SetAnswer([](const Operation&) { return kv::Result(); });
+  Open();
+  for (const uint64_t tag : {0, 1}) {
+    ASSERT_TRUE(call_->Write(Gets(tag, 1)));
+    Read(1);
+  }
+}
+
 TEST_F(RpcStreamTest, StopBreaksAStreamThatIsNeverAnswered) {
   Start();
   ASSERT_TRUE(call_->Write(Gets(0, 10)));

@@ -208,6 +208,14 @@ TEST_F(WatchStreamTest, OnlyLargeEventsWaitForTheBudget) {
   EXPECT_EQ(watch->response.events_size(), 1);
 }
 
+TEST_F(WatchStreamTest, StreamsEndWhenClientsAreSentAway) {
+  StartWith({});
+  const auto watch = Started();
+  server_->SendClientsAway();
+  EXPECT_EQ(watch->Finish().error_code(), grpc::UNAVAILABLE);
+  EXPECT_EQ(watch->TrailerCode(), v1::UNAVAILABLE);
+}
+
 TEST_F(WatchStreamTest, StreamsEndWhenTheServerStops) {
   StartWith({});
   const auto watch = Started();
