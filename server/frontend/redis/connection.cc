@@ -181,7 +181,7 @@ bool Connection::MayRead() const {
   if (hung_up_) return false;
   if (input_ended_)
     return true;  // or the client might never get to its replies
-  if (LacksRequestMemory()) return false;
+  if (sent_away_ || LacksRequestMemory()) return false;
   return input_.empty() || (IsFull() && IsAuthenticated() &&
                             input_.size() < shared_->options.read_ahead_bytes);
 }
@@ -217,6 +217,11 @@ void Connection::Advance() {
   if (state_ != State::kOpen || session_ == nullptr) return;
   Parse();
   session_->Advance();
+  if (sent_away_ && session_->IsSettling()) sent_away_ = false;
+  if (sent_away_ &&
+      (session_->client().blocked || (input_.empty() && session_->idle()))) {
+    input_ended_ = true;
+  }
   if (input_ended_) session_->EndInput();
   full_ = IsFull();
   if (session_->client().closing) Refuse("");
@@ -414,6 +419,11 @@ void Connection::Drop(absl::string_view why) {
 void Connection::EndInput() {
   input_ended_ = true;
   if (state_ == State::kNew) return Close();
+  Wake();
+}
+
+void Connection::SendAway() {
+  sent_away_ = true;
   Wake();
 }
 

@@ -96,6 +96,9 @@ class Connection final : public server::Poller::Watcher,
   void CheckTime(absl::Duration now);
   // Answers the commands that have arrived, and then closes.
   void EndInput();
+  // The same, but the connection stays open if its client is settling a write,
+  // including one whose outcome turns out to be unknown in the meantime.
+  void SendAway();
   Session* session() const { return session_.get(); }  // may be null
   void Close();
   // The client has the credentials that the server requires, if any.
@@ -160,6 +163,7 @@ class Connection final : public server::Poller::Watcher,
   size_t request_bytes_ = 0;  // its part of Shared::request_bytes
   bool has_read_ = false;
   bool input_ended_ = false;  // further bytes are discarded
+  bool sent_away_ = false;    // further bytes wait for the last reply
   bool hung_up_ = false;      // there are no further bytes
   bool gone_ = false;  // and no replies can be sent; the socket is not watched
   std::string last_error_;

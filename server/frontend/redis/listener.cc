@@ -162,11 +162,8 @@ void PollingListener::TickFailover() {
     Session* const session = connection->session();
     if (session == nullptr) continue;
     for (const Switch& one : switches) session->Announce(one);
-    if (!drops || session->client().connected_at > since) continue;
-    static server::LogLimit limit(10);
-    limit.Log(server::LogLevel::kWarn, server::EventType::kServer,
-              "closing Redis connections, because this server cannot serve");
-    connection->EndInput();
+    if (drops && session->client().connected_at <= since)
+      connection->SendAway();
   }
 }
 

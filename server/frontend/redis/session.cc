@@ -87,6 +87,8 @@ bool Session::IsAuthenticated() const {
 bool Session::Prepare(Pending& next) {
   const Command* const command = next.command;
   if (command == nullptr) return true;
+  if (doomed_ == 0 && command->Has(Command::kWrite))
+    settles_until_ = absl::ZeroDuration();
   if (!unknown_writes_.empty() && doomed_ == 0 && UsesKeys(*command)) {
     if (jobs_.empty()) SettleUnknownWrite();
     return false;
@@ -112,7 +114,13 @@ bool Session::UsesKeys(const Command& command) const {
 void Session::OnUnknown(const kv::Result& failure) {
   if (const auto write = kv::DecodeFields<kv::UnknownWrite>(failure.value)) {
     unknown_writes_.push_back(*write);
+    settles_until_ = services_->backend->MonotonicTime() + kSettleTime;
   }
+}
+
+bool Session::IsSettling() const {
+  return !unknown_writes_.empty() &&
+         services_->backend->MonotonicTime() < settles_until_;
 }
 
 // If that fails, so do the queued commands, and the next one tries again.

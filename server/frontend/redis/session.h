@@ -33,6 +33,9 @@ class Session final : public LocalOwner,
                       private Subscriber,
                       public std::enable_shared_from_this<Session> {
  public:
+  // How long after an unknown outcome its client may still be settling it.
+  static constexpr absl::Duration kSettleTime = absl::Minutes(1);
+
   class Output {
    public:
     virtual ~Output() = default;
@@ -74,6 +77,9 @@ class Session final : public LocalOwner,
   void Announce(const Switch& change);
 
   const ClientState& client() const { return client_; }
+  // The client may need this connection to learn the outcome of a write. One
+  // that has sent another write since is not waiting for that outcome.
+  bool IsSettling() const;
   // Every command has been answered.
   bool idle() const { return pending_commands() == 0; }
   // Of the commands that have no reply yet.
@@ -168,7 +174,8 @@ class Session final : public LocalOwner,
   // The first commands of the queue were behind one that the cluster failed.
   size_t doomed_ = 0;
   std::vector<kv::UnknownWrite> unknown_writes_;  // that may still take effect
-  std::vector<Job> jobs_;                         // for the next Submit()
+  absl::Duration settles_until_;
+  std::vector<Job> jobs_;  // for the next Submit()
   size_t submitted_ = 0;
   size_t started_bytes_ = 0;  // of these two
   bool waiting_ = false;      // for a request outside the executor

@@ -9,11 +9,14 @@
 
 #include <array>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/unknown_write.h"
 #include "server/base/notification.h"
 #include "server/frontend/redis/byte_queue.h"
 #include "server/os/listen_address.h"
@@ -68,7 +71,10 @@ class RawClient {
 class StalledCluster : public server::CallForwarder {
  public:
   void Forward(server::ForwardedCall call) override {
-    if (asked_.HasBeenNotified()) return;
+    if (asked_.HasBeenNotified()) {
+      if (later_result) call.caller->Deliver(*later_result);
+      return;
+    }
     caller_ = std::move(call.caller);
     asked_.Notify();
   }
@@ -76,11 +82,48 @@ class StalledCluster : public server::CallForwarder {
     return asked_.WaitForNotificationWithTimeout(
         absl::Milliseconds(kSocketPatienceMs));
   }
-  void Fail() { caller_->Deliver(kv::Failure(kv::Code::kDenied, "no")); }
+  void Fail(kv::Result result = kv::Failure(kv::Code::kDenied, "no")) {
+    caller_->Deliver(std::move(result));
+  }
+
+  std::optional<kv::Result> later_result;  // for all further requests
 
  private:
   server::Notification asked_;
   std::shared_ptr<server::ForwardedCaller> caller_;
+};
+
+// A server that has lost the other two of its cluster.
+class CutOffServer : public server::Transport {
+ public:
+  CutOffServer() {
+    neighbors_.OnNewMap();
+    while (!monitor_.MustDropClients()) monitor_.Tick();
+  }
+  Failover::Parts parts() {
+    return {raft::NodeId(1), &maps_, &neighbors_, this, &monitor_};
+  }
+
+  void Send(raft::NodeId, std::vector<server::GroupMessage>) override {}
+  void SendToNode(raft::NodeId, server::NodeMessage) override {}
+  bool Connected(raft::NodeId) const override { return false; }
+  void SetMapEpoch(uint64_t) override {}
+
+ private:
+  static std::shared_ptr<kv::ClusterMap> MakeMap() {
+    auto map = std::make_shared<kv::ClusterMap>();
+    map->groups.emplace_back();
+    for (const uint16_t n : {1, 2, 3}) {
+      map->nodes.push_back({raft::NodeId(n), {"127.0.0.1", n}});
+      map->groups[0].members.emplace_back(n);
+    }
+    return map;
+  }
+
+  server::MapHolder maps_{MakeMap()};
+  server::Neighbors neighbors_{{raft::NodeId(1)}, &maps_, this};
+  server::ServingMonitor monitor_{&maps_, &neighbors_,
+                                  [] { return server::Ability::kUnready; }};
 };
 
 class RedisListener : public testing::Test {
@@ -104,6 +147,7 @@ class RedisListener : public testing::Test {
   }
 
   ListenerOptions options_;
+  CutOffServer cut_off_;
   StalledCluster cluster_;
   server::Dispatcher dispatcher_{std::make_shared<server::Access>(), &cluster_};
   int port_ = 0;
@@ -222,6 +266,27 @@ TEST_F(RedisListener, AnswersWhatItHasTakenWhenItStops) {
   EXPECT_THAT(client.Read(), testing::MatchesRegex("-NOPERM .*\r\n\\+OK\r\n"));
   stopping.join();
   EXPECT_EQ(options_.counts->connections, 0u);
+}
+
+TEST_F(RedisListener, ACutOffServerKeepsOnlyAClientThatSettlesAWrite) {
+  options_.engine.timeout = absl::Minutes(1);
+  options_.failover = cut_off_.parts();
+  cluster_.later_result = kv::Failure(kv::Code::kTimeout, "no leader");
+  Start();
+  RawClient writer(port_);
+  writer.Send("INCR n\r\n");
+  ASSERT_TRUE(cluster_.AwaitRequest());
+  // The write is still in flight when younger connections have to leave.
+  EXPECT_EQ(RawClient(port_).Read(), "");
+
+  kv::Result unknown = kv::Failure(kv::Code::kUnknown, "no response");
+  unknown.value = kv::EncodeFields(kv::UnknownWrite{raft::GroupId(), 7, 3});
+  cluster_.Fail(std::move(unknown));
+  EXPECT_THAT(writer.Read(1), testing::StartsWith("-UNKNOWN"));
+  writer.Send("GET n\r\n");
+  EXPECT_THAT(writer.Read(1), testing::StartsWith("-UNAVAILABLE"));
+  writer.Send("INCR n\r\n");
+  EXPECT_THAT(writer.Read(), testing::StartsWith("-UNAVAILABLE"));
 }
 
 TEST(RedisCounts, BoundsAndCleansTheNamesOfUnknownCommands) {

@@ -250,6 +250,39 @@ TEST_F(SessionTest, CommandsOnKeysWaitUntilAnUnknownWriteIsSettled) {
   }
 }
 
+TEST_F(SessionTest, AClientIsSettlingForALimitedTimeAndWhileItOnlyReads) {
+  kv::Result settlement = kv::Failure(kv::Code::kTimeout, "no leader");
+  backend_.intercept =
+      [&](const kv::Request& request) -> std::optional<kv::Result> {
+    if (request.session == 7) return settlement;
+    if (!request.IsWrite()) return std::nullopt;
+    kv::Result unknown = kv::Failure(kv::Code::kUnknown, "no response");
+    unknown.value = kv::EncodeFields(kv::UnknownWrite{raft::GroupId(), 7, 3});
+    return unknown;
+  };
+  const auto write_and_read = [this] {
+    connection_ = server_.Connect();
+    EXPECT_FALSE(connection_->session->IsSettling());
+    // The last write was sent before the client knew of the outcome.
+    EXPECT_THAT(Pipeline({"INCR n", "DBSIZE", "INCR n"}).at(0),
+                StartsWith("-UNKNOWN"));
+    EXPECT_THAT(Do("GET n"), StartsWith("-UNAVAILABLE"));
+    EXPECT_TRUE(connection_->session->IsSettling());
+  };
+  write_and_read();
+  backend_.time += Session::kSettleTime;
+  EXPECT_FALSE(connection_->session->IsSettling());
+
+  write_and_read();
+  EXPECT_THAT(Do("INCR n"), StartsWith("-UNAVAILABLE"));
+  EXPECT_FALSE(connection_->session->IsSettling());
+
+  write_and_read();
+  settlement = kv::Failure(kv::Code::kSequenceRefused, "it was used");
+  EXPECT_EQ(Do("GET n"), "$-1");
+  EXPECT_FALSE(connection_->session->IsSettling());
+}
+
 TEST_F(SessionTest, AFullDiskOrNamespaceIsOutOfMemory) {
   FailRequests(kv::Code::kOverloaded, "no space", kv::Subcode::kDiskFull);
   EXPECT_THAT(Do("SET k v"), StartsWith("-OOM"));
