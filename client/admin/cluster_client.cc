@@ -298,11 +298,10 @@ std::vector<Rpc*> ClusterClient::HandleConnectionFailures(
     }
     const std::string& name = ReachedAs(rpc->address);
     const auto [server, first] = switched.emplace(name, false);
-    if (first) {
-      server->second =
-          ServiceOf(*rpc->request) != "Admin" && security_->Failed(name);
-    }
-    if (server->second) again.push_back(rpc);
+    const bool reads = ServiceOf(*rpc->request) != "Admin";
+    if (first) server->second = reads && security_->Failed(name);
+    // A server that sends its clients away may refuse a single connection.
+    if (server->second || (reads && !polled_.has_value())) again.push_back(rpc);
     if (server->second || !polled_.has_value()) channels_.erase(name);
   }
   return again;

@@ -115,9 +115,9 @@ class ClusterClient {
         security_(std::move(security)),
         polled_(std::move(polled)) {}
 
-  // Makes the calls concurrently; none is forwarded. Where TLS is only
-  // preferred, a status, map or scan request that cannot connect is retried
-  // once with the other choice.
+  // Makes the calls concurrently; none is forwarded. A status, map or scan
+  // request that cannot connect is retried once: with the other choice where
+  // TLS is only preferred, and otherwise unless the channels are polled.
   void CallAll(std::vector<Rpc>* calls, const CallOptions& options);
   template <typename Response>
   absl::StatusOr<Response> Call(const std::string& address,
@@ -184,8 +184,7 @@ class ClusterClient {
 
  private:
   void Attempt(const std::vector<Rpc*>& calls, const CallOptions& options);
-  // Forgets failed connections. Returns the calls that can be retried with the
-  // other choice about TLS.
+  // Forgets failed connections. Returns the calls that can be retried.
   std::vector<Rpc*> HandleConnectionFailures(const std::vector<Rpc*>& calls);
   // `redirect`: null if `response` confirms the change, else the next server.
   absl::Status SendChange(const std::vector<std::string>& servers,
