@@ -56,6 +56,15 @@ groups:
           summary: "{{ $labels.member }} runs but does not do its work ({{ $labels.reason }}); run kv739 status"
           runbook: docs/operating/runbooks.md#kv739memberimpaired
 
+      # Clients back off and return, so the gauge can be 0 between their attempts.
+      - alert: Kv739GroupOverloaded
+        expr: max by (job, group, limit) (max_over_time(kv739_group_overloaded[1m])) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} is overloaded and rejects writes; its leader's {{ $labels.limit }} is the limit"
+          runbook: docs/operating/runbooks.md#kv739groupoverloaded
+
       - alert: Kv739Stranger
         expr: max by (job, host) (kv739_stranger) == 1
         for: 1m

@@ -45,9 +45,10 @@ const raft::PeerProgress* Find(const raft::CoreStatus& core, NodeId node) {
 }
 
 // Has answered this leader, and not long ago. (A new leader takes everybody for
-// active at first.)
+// active at first.) One that is too slow to catch up does not count.
 bool Alive(const GroupKeeper::View& view, NodeId node) {
   if (node == view.self) return true;
+  if (absl::c_linear_search(view.too_slow, node)) return false;
   const raft::PeerProgress* peer = Find(view.core, node);
   return peer != nullptr && peer->recently_active && bool(peer->match);
 }
@@ -100,7 +101,9 @@ std::string KeeperStatus::Describe() const {
   const std::string who =
       name.empty() ? absl::StrCat("node ", FormatId(node.value())) : name;
   const std::string silence =
-      absl::StrCat(who, " has not responded for ", silent_seconds, " s");
+      too_slow
+          ? absl::StrCat(who, " is too slow to catch up")
+          : absl::StrCat(who, " has not responded for ", silent_seconds, " s");
   const std::string no_spare = absl::StrCat(
       "there is no spare ", small_spare ? "with enough disk space " : "",
       "to replace it");
@@ -108,7 +111,7 @@ std::string KeeperStatus::Describe() const {
     case KeeperState::kSettled:
       return "";
     case KeeperState::kNoSpare:
-      return passed_over
+      return passed_over && !too_slow
                  ? absl::StrCat(who, " is joining but is not making progress",
                                 silent ? absl::StrCat(" (no response for ",
                                                       silent_seconds, " s)")
@@ -433,6 +436,7 @@ void GroupKeeper::SayOf(KeeperState state, const View& view, NodeId node) {
   const raft::PeerProgress* peer = Find(view.core, node);
   if (peer == nullptr) return;
   status_.silent = !peer->recently_active;
+  status_.too_slow = absl::c_linear_search(view.too_slow, node);
   status_.silent_ticks = peer->silent_ticks;
   status_.silent_seconds = peer->silent_ticks * options_.tick_ms / 1000;
   status_.snapshot = peer->needs_snapshot;

@@ -148,6 +148,7 @@ class Builder {
       Requests(*source.host);
       Host(*source.host);
       Impairments(*source.host);
+      Overloads(source.host->replicas);
     }
     {
       Family family(
@@ -298,6 +299,7 @@ class Builder {
   void Redis(const RedisCounts& counts);
   void Host(const HostStats& host);
   void Impairments(const HostStats& host);
+  void Overloads(const std::vector<ReplicaStats>& replicas);
   void Wal(const wal::WalStats& wal);
   void Syncs(const SyncMonitor::Snapshot& syncs);
   void Peers(const std::vector<PeerConnectionStats>& peers);
@@ -772,6 +774,7 @@ void Builder::Redis(const RedisCounts& counts) {
 void Builder::Impairments(const HostStats& host) {
   std::set<std::pair<std::string, std::string>> found;
   if (host.health.slow_disk) found.emplace(address_of_(host.self), "slow_disk");
+  if (host.health.slow_link) found.emplace(address_of_(host.self), "slow_link");
   if (host.health.cut_off) found.emplace(address_of_(host.self), "cut_off");
   for (const auto& [peer, why] : host.health.unreachable) {
     if (!host.health.cut_off) found.emplace(address_of_(peer), "unreachable");
@@ -781,12 +784,30 @@ void Builder::Impairments(const HostStats& host) {
       if (peer.behind && peer.recently_active && !peer.learner)
         found.emplace(address_of_(peer.id), "behind");
     }
+    for (const raft::NodeId member : replica.too_slow)
+      found.emplace(address_of_(member), "too_slow");
   }
   Family family(&out_, MetricType::Gauge, "kv739_member_impaired",
                 "1 for each running member that does not do its work, as this "
                 "server sees it.");
   for (const auto& [member, reason] : found)
     family.Add({{"member", member}, {"reason", reason}}, 1);
+}
+
+void Builder::Overloads(const std::vector<ReplicaStats>& replicas) {
+  Family family(&out_, MetricType::Gauge, "kv739_group_overloaded",
+                "1 while the group rejects writes because this resource of its "
+                "leader is at its limit; leaders only.");
+  for (const ReplicaStats& replica : replicas) {
+    if (replica.core.soft.role != raft::Role::kLeader) continue;
+    for (const auto& [limit, name] : {std::pair(Bottleneck::kCpu, "cpu"),
+                                      std::pair(Bottleneck::kDisk, "disk"),
+                                      std::pair(Bottleneck::kLink, "link")}) {
+      Labels labels = GroupLabel(replica.group);
+      labels.push_back({"limit", name});
+      family.Add(std::move(labels), replica.overload == limit ? 1 : 0);
+    }
+  }
 }
 
 void Builder::Host(const HostStats& host) {

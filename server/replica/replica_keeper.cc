@@ -47,6 +47,14 @@ void Replica::Keep(const kv::ClusterMap& map,
     peer.silent_ticks = std::max<uint64_t>(
         peer.silent_ticks, directory->waits().Unreachable(peer.id));
   }
+  const SlowMembers& slow = snapshots_->slow_members();
+  const std::vector<raft::NodeId> too_slow = slow.Ids();
+  for (raft::PeerProgress& peer : core.peers) {
+    const uint64_t nanos =
+        slow.FailingNanos(peer.id, context_.clock->MonotonicNanos());
+    peer.silent_ticks = std::max(peer.silent_ticks,
+                                 nanos / 1'000'000 / options_.keeper.tick_ms);
+  }
   std::vector<SentSnapshot> sent;
   uint64_t other_bytes = 0;
   if (!core.configuration.learners.empty()) {
@@ -64,9 +72,9 @@ void Replica::Keep(const kv::ClusterMap& map,
     if (!budget) budget.emplace(map, directory->rooms().Space(map));
     return budget->ReplicaFits(group_, spare);
   };
-  KeeperAction action = keeper_.Decide({options_.self, core, *group, spares,
-                                        now_ticks, map.groups, map.nodes, sent,
-                                        std::cref(has_space), other_bytes});
+  KeeperAction action = keeper_.Decide(
+      {options_.self, core, *group, spares, now_ticks, map.groups, map.nodes,
+       sent, std::cref(has_space), other_bytes, too_slow});
   const KeeperStatus& status = keeper_.status();
   if (!status.SaysTheSameAs(before)) {
     LogInfo(EventType::kMembership, group_, ": members: ",

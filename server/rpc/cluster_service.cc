@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -18,6 +19,20 @@
 
 namespace kv739::server {
 namespace {
+
+v1::ReplicaStatus::Bottleneck ToBottleneck(Bottleneck bottleneck) {
+  switch (bottleneck) {
+    case Bottleneck::kNone:
+      break;
+    case Bottleneck::kCpu:
+      return v1::ReplicaStatus::CPU;
+    case Bottleneck::kDisk:
+      return v1::ReplicaStatus::DISK;
+    case Bottleneck::kLink:
+      return v1::ReplicaStatus::LINK;
+  }
+  return v1::ReplicaStatus::NONE;
+}
 
 v1::Role ToRole(raft::Role role) {
   switch (role) {
@@ -245,7 +260,9 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
     p->set_silent_ms(peer.silent_ticks * tick_ms);
     p->set_needs_snapshot(peer.needs_snapshot);
     p->set_behind(peer.behind);
+    p->set_too_slow(std::ranges::count(stats.too_slow, peer.id) > 0);
   }
+  out->set_overload(ToBottleneck(stats.overload));
   if (stats.keeper.state != KeeperState::kSettled) {
     out->set_membership(stats.keeper.Describe());
   }
@@ -436,6 +453,10 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
         if (stats.health.slow_disk)
           out.add_warnings(address +
                            " has a slow disk, which has delayed writes in the "
+                           "last five minutes");
+        if (stats.health.slow_link)
+          out.add_warnings(address +
+                           " has a slow link, which has delayed writes in the "
                            "last five minutes");
         if (load) EncodeLatencies(stats, out.mutable_latencies());
         for (LogLine& line : RecentLog().Newest(log_lines)) {

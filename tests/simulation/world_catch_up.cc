@@ -37,9 +37,9 @@ class CatchUp : public Workload {
   static constexpr uint64_t kBudget =
       4 * kCatchUpLogBytes + 2 * kStoredKeys * kBytesOfValue * 11 / 10;
 
-  // In each step: 0.16, 1.0 or 2.4 MB/s.
+  // In each step: 0.16, 0.4 or 2.4 MB/s.
   uint64_t Puts() const {
-    return kind_ == Kind::kSlowWriter ? 2 : kind_ == Kind::kFast ? 12 : 30;
+    return kind_ == Kind::kSlowWriter ? 2 : kind_ == Kind::kFast ? 5 : 30;
   }
   bool Fails() const { return kind_ == Kind::kDies || kind_ == Kind::kHangs; }
 
@@ -52,7 +52,7 @@ class CatchUp : public Workload {
     PutDirectly(leader, std::move(keys), std::string(kBytesOfValue, 'v'),
                 [this, sent = world_->now()](const std::string&) {
                   --open_;
-                  if (world_->now() - sent > 2 * kStep) delayed_at_ = sent;
+                  if (world_->now() - sent > kStep) delayed_at_ = sent;
                 });
   }
 
@@ -88,16 +88,21 @@ class CatchUp : public Workload {
   void Write() {
     SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
     if (leader == nullptr) return Fail("the group has lost its leader");
-    if (open_ < Puts()) Put(leader, Puts() - open_);
+    if (!given_up_) {
+      offered_ += Puts();
+      missed_ += open_;
+      Put(leader, Puts() - open_);
+    }
     Ask(leader, &leader_stats_);
     Ask(follower_, &follower_stats_);
     // A log that is given up is cut within a second.
-    const uint64_t late = failed_at_ > 0 ? kSecond / kStep * Puts() : 0;
+    const uint64_t late = kind_ >= Kind::kFaster ? kSecond / kStep * Puts() : 0;
     if (leader_stats_.log_bytes > kBudget + late * kBytesOfValue) {
       return Fail(absl::StrCat("the log has grown to ", leader_stats_.log_bytes,
                                " bytes"));
     }
-    if (follower_stats_.received.done > 1) {
+    if (!leader_stats_.too_slow.empty() && !given_up_) OnTooSlow();
+    if (follower_stats_.received.done > (given_up_ ? 2 : 1)) {
       return Fail("the follower has needed a second snapshot");
     }
     if (Fails() ? IsLeftBehind() : HasCaughtUp()) {
@@ -119,15 +124,30 @@ class CatchUp : public Workload {
     });
   }
 
+  void OnTooSlow() {
+    given_up_ = true;
+    if (kind_ < Kind::kFaster) {
+      return Fail("a follower that is faster than the writer is too slow");
+    }
+    if (delayed_at_ <= began_at_) Fail("the writer was never slowed");
+    if (4 * missed_ > offered_) {
+      Fail(absl::StrCat("the follower has cost the writer ", missed_, " of ",
+                        offered_, " puts"));
+    }
+  }
+
   bool HasCaughtUp() {
     if (kind_ == Kind::kSlowWriter && delayed_at_ > began_at_) {
       Fail("a slow writer was delayed");
     }
     // It lacks no more than its window.
-    if (follower_stats_.received.done == 0 ||
+    if (follower_stats_.received.done == 0 || !leader_stats_.too_slow.empty() ||
         follower_stats_.core.applied + Puts() * 4 <
             leader_stats_.core.applied) {
       return false;
+    }
+    if (kind_ == Kind::kFaster && !given_up_) {
+      Fail("the writer was slowed to the follower's rate");
     }
     world_->result().slowed_writers += delayed_at_ > began_at_ ? 1 : 0;
     return true;
@@ -154,7 +174,10 @@ class CatchUp : public Workload {
   server::ReplicaStats follower_stats_;
   uint64_t written_ = 0;
   uint64_t open_ = 0;
-  uint64_t began_at_ = 0;    // the follower's return
+  uint64_t offered_ = 0;   // puts that the writer would send without any delay
+  uint64_t missed_ = 0;    // of them
+  bool given_up_ = false;  // the follower is too slow, and the writer has ended
+  uint64_t began_at_ = 0;  // the follower's return
   uint64_t delayed_at_ = 0;  // when the last delayed put was sent
   uint64_t failed_at_ = 0;
 };

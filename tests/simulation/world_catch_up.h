@@ -3,8 +3,10 @@
 //
 //   P49 the follower catches up with one snapshot, while the leader's log stays
 //       within its budget. A writer that is much slower than the follower is
-//       not delayed. If the follower dies or hangs instead, the writer soon has
-//       its full rate again, and the log becomes short.
+//       not delayed. One that is faster keeps three quarters of its rate; the
+//       follower is reported as too slow, and catches up after the writer has
+//       ended. If the follower dies or hangs instead, the writer soon has its
+//       full rate again, and the log becomes short.
 #ifndef KV739_TESTS_SIMULATION_WORLD_CATCH_UP_H_
 #define KV739_TESTS_SIMULATION_WORLD_CATCH_UP_H_
 

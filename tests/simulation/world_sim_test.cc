@@ -138,7 +138,7 @@ TEST_F(WorldTest, ColdKeysStopNoOtherClient) {
   }
 }
 
-TEST_F(WorldTest, AFollowerCatchesUpWithOneSnapshot) {
+TEST_F(WorldTest, AFollowerCatchesUpOrIsReportedAsTooSlow) {
   uint64_t slowed = 0;
   for (uint64_t seed = kThreadSanitizer ? 7 : 4; seed <= 8; ++seed) {
     Options options{.seed = seed, .seconds = 60};

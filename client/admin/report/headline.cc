@@ -23,8 +23,16 @@ std::string HeadlineOfKeys(const ClusterView& view) {
                ? "keys are closed for a restore"
                : "the keys of some slots are lost";
   }
-  return view.stuck_transactions.empty() ? ""
-                                         : "keys wait for a stuck transaction";
+  if (!view.stuck_transactions.empty())
+    return "keys wait for a stuck transaction";
+  std::vector<uint64_t> overloaded;
+  for (const GroupView& group : view.groups) {
+    if (!group.overload.empty()) overloaded.push_back(group.id);
+  }
+  if (overloaded.empty()) return "";
+  return overloaded.size() == 1
+             ? absl::StrCat("group ", overloaded.front(), " is overloaded")
+             : absl::StrCat(overloaded.size(), " groups are overloaded");
 }
 
 void AddHeadlinesOfServers(const ClusterView& view,

@@ -70,6 +70,7 @@ Json MemberJson(const MemberView& member) {
     json["receiving"] = TransferJson(*member.receiving);
   }
   if (!member.fault.empty()) json["fault"] = member.fault;
+  if (member.too_slow) json["too_slow"] = true;
   if (!member.behind.empty()) json["behind"] = member.behind;
   return json;
 }
@@ -92,6 +93,7 @@ Json GroupJson(const GroupView& group) {
       {"target", group.target},
       {"sending", Json::array()},
       {"members", Json::array()}};
+  if (!group.overload.empty()) json["overload"] = group.overload;
   AddSizeJson(group.size, &json);
   for (const TransferView& transfer : group.sending) {
     json["sending"].push_back(TransferJson(transfer));

@@ -182,6 +182,19 @@ const v1::ReplicaStatus* FindLeader(const Index& index, const v1::Group& group,
   return leader;
 }
 
+std::string BottleneckName(v1::ReplicaStatus::Bottleneck bottleneck) {
+  switch (bottleneck) {
+    case v1::ReplicaStatus::CPU:
+      return "cpu";
+    case v1::ReplicaStatus::DISK:
+      return "disk";
+    case v1::ReplicaStatus::LINK:
+      return "link";
+    default:
+      return "";
+  }
+}
+
 void AddLeadersKnowledge(const Index& index, const v1::Group& group,
                          const v1::ReplicaStatus& leader, uint64_t leader_node,
                          GroupView* view, std::vector<std::string>* problems) {
@@ -191,6 +204,7 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
   view->applied = leader.applied();
   view->log_bytes = leader.log_bytes();
   view->membership = leader.membership();
+  view->overload = BottleneckName(leader.overload());
   if (leader.last_index() + 1 > leader.first_index()) {
     view->log_entries = leader.last_index() + 1 - leader.first_index();
   }
@@ -217,6 +231,7 @@ void AddLeadersKnowledge(const Index& index, const v1::Group& group,
     }
     member.needs_snapshot = peer->second->needs_snapshot();
     member.lags = peer->second->behind();
+    member.too_slow = peer->second->too_slow();
     if (peer->second->learner()) {
       member.learner = true;
       if (member.state == "follower") member.state = "learner";
@@ -288,11 +303,16 @@ std::string Change(const GroupView& group) {
       steps.push_back(absl::StrCat(member.server, " is leaving"));
     }
   }
+  const bool slow =
+      std::ranges::any_of(group.members, [](const MemberView& member) {
+        return member.too_slow && member.place == "leaving";
+      });
   return absl::StrCat(
       "group ", group.id,
-      group.state == "forming" ? " is being formed: "
-      : group.automatic        ? " is replacing an unreachable server: "
-                               : " is changing its members: ",
+      group.state == "forming"  ? " is being formed: "
+      : group.automatic && slow ? " is replacing a slow server: "
+      : group.automatic         ? " is replacing an unreachable server: "
+                                : " is changing its members: ",
       absl::StrJoin(steps, ", "), group.joint ? " (joint consensus)" : "");
 }
 
@@ -551,6 +571,21 @@ void AddWarnings(const ClusterAnswers& answers, ClusterView* view) {
   view->problems.insert(view->problems.end(), warnings.begin(), warnings.end());
 }
 
+// Inserts them at `position`, before the problems that overload may cause.
+void AddOverloads(std::ptrdiff_t position, ClusterView* view) {
+  for (const GroupView& group : view->groups) {
+    if (group.overload.empty()) continue;
+    const std::string limit = group.overload == "cpu" ? "CPU" : group.overload;
+    view->problems.insert(
+        view->problems.begin() + position++,
+        absl::StrCat("group ", group.id,
+                     " is overloaded and rejects some writes: the ", limit,
+                     " of its leader ", group.leader,
+                     " is the limit (write less, add servers, or use a faster ",
+                     limit, ")"));
+  }
+}
+
 // Requests can fail although every group has a leader.
 void AddKeyProblems(const ClusterAnswers& answers, ClusterView* view) {
   view->stuck_transactions = FindStuckTransactions(answers, *view);
@@ -654,6 +689,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.generation = answers.map->generation();
     AddServerProblems(&view);
     AddWarnings(answers, &view);
+    const std::ptrdiff_t server_problems = std::ssize(view.problems);
     AddEncryptionNotice(answers, &view);
     AddFileNotice(file, &view);
     AddSpareNotice(file, &view);
@@ -676,6 +712,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     if (view.problems.empty() && !IsSingleServer(view)) {
       AddLackOfMargin(view.groups, &view.problems);
     }
+    AddOverloads(server_problems, &view);
     AddGrowthAdvice(&view);
     view.moves = BuildMoves(answers);
     for (MoveView& move : view.moves) {

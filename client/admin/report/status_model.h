@@ -89,6 +89,7 @@ struct MemberView {
   bool learner = false;
   bool needs_snapshot = false;
   bool lags = false;       // the group cannot count on it
+  bool too_slow = false;   // it has failed to catch up with the writers
   uint64_t silent_ms = 0;  // since the leader heard from it; 0 when it does
   std::optional<TransferView> receiving;
   std::string fault;  // why this replica does not serve
@@ -123,11 +124,14 @@ struct GroupView {
   std::vector<uint64_t> outgoing;
   std::vector<MemberView> members;    // in the map's order, joining ones too
   bool changing = false;              // its members are being changed
-  bool automatic = false;             // because a server was away
+  bool automatic = false;             // because a server was away or too slow
   bool joint = false;                 // between the old and the new voters
   std::vector<std::string> target;    // servers
   std::vector<TransferView> sending;  // by its leader
   std::string membership;  // the step of the change, as its leader reports it
+  // The leader's resource that limits an overloaded group: "cpu", "disk" or
+  // "link". Empty if the group is not overloaded.
+  std::string overload;
 };
 
 // Slots that no group serves.

@@ -64,6 +64,10 @@ int Margin(const GroupView& group, const std::vector<uint64_t>& voters,
 
 void FindWhoIsBehind(const GroupView* earlier, GroupView* group) {
   for (MemberView& member : group->members) {
+    if (member.too_slow) {
+      member.behind = "its link or its disk is too slow for the writes";
+      continue;
+    }
     // Of the others it is known already that they are not to be counted on.
     if (!member.sound || !member.heard || !member.fault.empty() ||
         member.state == "missing" ||

@@ -108,13 +108,14 @@ std::string NoteOf(const MemberView& member) {
   if (!member.fault.empty()) notes.push_back("not serving: " + member.fault);
   if (member.place == "joining") notes.push_back("joining");
   if (member.place == "leaving") notes.push_back("leaving");
+  if (member.too_slow) notes.push_back("too slow");
   if (member.receiving.has_value()) {
     const admin::TransferView& t = *member.receiving;
     notes.push_back(absl::StrCat("receiving a snapshot: ", t.percent, " %, ",
                                  Bytes(t.bytes)));
   } else if (member.needs_snapshot) {
     notes.push_back("needs a snapshot");
-  } else if (!member.behind.empty()) {
+  } else if (!member.behind.empty() && !member.too_slow) {
     notes.push_back("stalled: " + member.behind);
   }
   if (member.silent_ms > 0) {

@@ -6,6 +6,7 @@
 
 #include "raft/planted.h"
 #include "server/log/logging.h"
+#include "server/replica/move/write_throttle.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/wal/log_index.h"
@@ -42,10 +43,10 @@ bool CommitsWithoutSnapshots(const raft::CoreStatus& status,
 
 // A receiver that has made no progress for so long slows no writer.
 constexpr uint64_t kReceiverMovesNanos = 2'000'000'000;
-// Writers may always fill an ordinary log in this time.
-constexpr double kSlowestLogSeconds = 256;
-constexpr char kWritesAreSlowed[] =
-    "writes are slowed so that a replica can catch up after its snapshot";
+// Writes are held for at most kHoldNanos of each period.
+constexpr uint64_t kPacePeriodMillis = 500;
+constexpr uint64_t kPacePeriodNanos = kPacePeriodMillis * 1'000'000;
+constexpr uint64_t kHoldNanos = 120'000'000;
 
 // How long the transfer takes in all, or how long ago it began if it is over.
 double TransferSeconds(const OutgoingSnapshot& snapshot, uint64_t now) {
@@ -58,12 +59,23 @@ double TransferSeconds(const OutgoingSnapshot& snapshot, uint64_t now) {
   return snapshot.complete ? seconds : seconds / std::clamp(sent, 0.0625, 1.0);
 }
 
+void NoteTooSlow(const OutgoingSnapshot& snapshot, uint64_t now,
+                 SlowMembers* slow) {
+  if (slow->NoteFailure(snapshot.peer, snapshot.info.meta.position.index,
+                        now)) {
+    LogWarn(EventType::kSnapshot, snapshot.group, ": ", snapshot.peer,
+            " is too slow to catch up with the writes; check its link and its "
+            "disk");
+  }
+}
+
 }  // namespace
 
 void SnapshotOffers::Need(raft::NodeId peer) {
   Offer& offer = offers_[peer];
   offer = Offer();
   offer.id = NewId();
+  offer.paused = !slow_.empty();  // until the next tick has looked at it
 }
 
 raft::Index SnapshotOffers::AtLeast(raft::NodeId peer, const raft::Core& core) {
@@ -76,7 +88,8 @@ raft::Index SnapshotOffers::AtLeast(raft::NodeId peer, const raft::Core& core) {
 void SnapshotOffers::OnAudit(const raft::Core& core) {
   std::shared_ptr<const kv::View> view;
   for (auto& [peer, offer] : offers_) {
-    if (offer.made || core.applied() < AtLeast(peer, core)) continue;
+    if (offer.made || offer.paused || core.applied() < AtLeast(peer, core))
+      continue;
     if (view == nullptr) view = context_->engine->NewView();
     Make(peer, &offer, core, view);
   }
@@ -122,11 +135,10 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
   if (offers_.empty()) return false;
   bool audit = false;
   const raft::CoreStatus status = core->Status();
+  const bool commits = CommitsWithoutSnapshots(status, heartbeat_ticks);
   const uint64_t audit_wait =
-      CommitsWithoutSnapshots(status, heartbeat_ticks) ||
-              KV739_PLANTED(S8_snapshot_waits_for_its_receiver)
-          ? kAuditNanos
-          : 0;
+      commits || KV739_PLANTED(S8_snapshot_waits_for_its_receiver) ? kAuditNanos
+                                                                   : 0;
   for (auto it = offers_.begin(); it != offers_.end();) {
     auto& [id, offer] = *it;
     const raft::NodeId node = id;
@@ -143,7 +155,8 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
       it = offers_.erase(it);
       continue;
     }
-    if (!offer.made) {
+    offer.paused = commits && slow_.IsPaused(node, now);
+    if (!offer.made && !offer.paused) {
       const raft::Index at_least = AtLeast(node, *core);
       if (context_->store->KeepsFrom(group_, at_least) ||
           (offer.since > 0 && now - offer.since >= audit_wait &&
@@ -167,7 +180,11 @@ bool SnapshotOffers::Tick(uint64_t now, uint64_t heartbeat_ticks,
     }
     // The receiver could not continue with our log after it.
     if (position.index < core->log_start().index) {
-      context_->store->DropUnread(group_, position);
+      if (peer->recently_active &&
+          (offer.snapshot->streams > 0 || offer.snapshot->complete)) {
+        NoteTooSlow(*offer.snapshot, now, &slow_);
+      }
+      context_->store->Withdraw(group_, position);
     }
     const bool silent =
         now >= TransferDeadline(offer.snapshot->begin_nanos,
@@ -198,9 +215,7 @@ void HeldLog::Tick(uint64_t now) {
     if (Follow(*sent, &receiver, now)) receivers_.emplace(sent, receiver);
   }
   if (receivers_.empty()) warned_ = false;
-  if (rate_ == 0) return;
-  for (PacedWrites& paced : paced_) paced.set_rate(rate_);
-  writes_.AddGate(this);
+  if (rate_ > 0) writes_.AddGate(this);
 }
 
 bool HeldLog::Follow(const OutgoingSnapshot& snapshot, Receiver* receiver,
@@ -220,12 +235,17 @@ bool HeldLog::Follow(const OutgoingSnapshot& snapshot, Receiver* receiver,
   // Once all has been read, the peer installs it.
   const uint64_t patience =
       snapshot.complete && !replays ? kUnfetchedNanos : kFlowingNanos;
-  const double left = BytesLeft(snapshot.info);
-  if (left < 0 || needed + 1 < core.first_index ||
+  if (needed + 1 < core.first_index ||
       now >= TransferDeadline(snapshot.begin_nanos, receiver->moved_at,
                               patience) ||
       (replays && (match >= core.applied ||
                    KV739_PLANTED(S8_log_cut_behind_a_snapshot)))) {
+    return false;
+  }
+  const double left = BytesLeft(snapshot.info);
+  if (left < 0) {
+    if (peer->recently_active && peer->behind)
+      NoteTooSlow(snapshot, now, &slow_);
     return false;
   }
   index_ = index_ ? std::min(index_, needed) : needed;
@@ -244,9 +264,7 @@ bool HeldLog::Follow(const OutgoingSnapshot& snapshot, Receiver* receiver,
       now < receiver->moved_at + kReceiverMovesNanos &&
       !KV739_PLANTED(S8_held_log_has_a_fixed_limit) &&
       !KV739_PLANTED(S8_writers_outrun_the_receiver)) {
-    const double rate =
-        std::max(left / TransferSeconds(snapshot, now),
-                 static_cast<double>(ordinary) / kSlowestLogSeconds);
+    const double rate = std::max(left / TransferSeconds(snapshot, now), 1.0);
     rate_ = rate_ > 0 ? std::min(rate_, rate) : rate;
   }
   return true;
@@ -270,31 +288,51 @@ double HeldLog::BytesLeft(const SnapshotInfo& snapshot) const {
                        static_cast<double>(options.held_index_bytes)});
 }
 
-bool HeldLog::Intercept(Operation* write) {
-  PacedWrites& paced = paced_[write->bytes() >= kv::kLargeValueBytes ? 1 : 0];
-  if (!write->IsWrite() ||
-      !paced.Delay(write, wal::RecordBytes(write->bytes()), Phase::kQueue,
-                   replica_.loop->turn().now_nanos)) {
-    return false;
+void HeldLog::BeginPeriod(uint64_t now) {
+  const double seconds = static_cast<double>(now - period_began_) / 1e9;
+  const bool too_fast =
+      static_cast<double>(std::exchange(period_bytes_, 0)) > rate_ * seconds;
+  // All leaders hold their writes at the same time.
+  const uint64_t elapsed = replica_.clock->WallMillis() % kPacePeriodMillis;
+  period_began_ = now - std::min(now, elapsed * 1'000'000);
+  if (!too_fast) return;
+  // Held writes may have to wait for the next tick to be released.
+  const uint64_t tick = replica_.options.keeper.tick_ms * 1'000'000;
+  hold_ends_ = period_began_ + kHoldNanos - std::min(kHoldNanos, tick);
+  if (KV739_PLANTED(I6_slow_replica_sets_the_pace)) {
+    hold_ends_ = period_began_ + kPacePeriodNanos - tick;
   }
   if (!std::exchange(warned_, true)) {
-    LogWarn(EventType::kSnapshot, replica_.group, ": ", kWritesAreSlowed);
+    LogWarn(EventType::kSnapshot, replica_.group,
+            ": writes are slowed so that a replica can catch up after its "
+            "snapshot");
   }
+}
+
+bool HeldLog::Holds(uint64_t now) const {
+  return rate_ > 0 && now < hold_ends_ &&
+         period_bytes_ < PacedWrites::kMaxDelayedBytes;
+}
+
+bool HeldLog::Intercept(Operation* write) {
+  if (!write->IsWrite()) return false;
+  const uint64_t now = replica_.loop->turn().now_nanos;
+  if (held_.empty() && now >= period_began_ + kPacePeriodNanos)
+    BeginPeriod(now);
+  period_bytes_ += wal::RecordBytes(write->bytes());
+  // No write overtakes those that are about to be released.
+  if (held_.empty() && !Holds(now)) return false;
+  write->Enter(Phase::kQueue, now);
+  held_.push_back(std::move(*write));
   return true;
 }
 
 bool HeldLog::Release(bool all) {
-  Turn& turn = replica_.loop->turn();
-  const bool ends = all || rate_ == 0;
-  PacedWrites::Released released;
-  for (PacedWrites& paced : paced_)
-    paced.Release(ends, turn.now_nanos, &released);
-  if (ends) paced_ = {};
-  for (Operation& write : released.rejected) {
-    replica_.Refuse(write, kv::Code::kOverloaded, kWritesAreSlowed, turn);
+  if (!all && Holds(replica_.loop->turn().now_nanos)) return true;
+  for (Operation& write : std::exchange(held_, {})) {
+    writes_.Readmit(std::move(write));
   }
-  for (Operation& write : released.admitted) writes_.Readmit(std::move(write));
-  return !ends;
+  return !all && rate_ > 0;
 }
 
 }  // namespace kv739::server

@@ -7,19 +7,22 @@
 // taken without one after kAuditNanos, or at once if that entry cannot be
 // committed without a follower that waits for a snapshot.
 //
+// The offer to a member that is too slow waits for the end of its pause, unless
+// nothing can be committed without it.
+//
 // Owned by the replica, with the loop.
 #ifndef KV739_SERVER_SNAPSHOT_OFFERS_H_
 #define KV739_SERVER_SNAPSHOT_OFFERS_H_
 
-#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "raft/core.h"
 #include "raft/types.h"
-#include "server/replica/move/write_throttle.h"
+#include "server/replica/snapshot/slow_members.h"
 #include "server/replica/snapshot/snapshot_context.h"
 #include "server/replica/snapshot/snapshot_store.h"
 #include "server/replica/write_queue.h"
@@ -36,8 +39,9 @@ inline constexpr uint64_t kFlowingNanos = 10'000'000'000;
 
 class SnapshotOffers {
  public:
-  SnapshotOffers(const SnapshotContext* context, raft::GroupId group)
-      : context_(context), group_(group) {}
+  SnapshotOffers(const SnapshotContext* context, raft::GroupId group,
+                 SlowMembers* slow)
+      : context_(context), group_(group), slow_(*slow) {}
 
   // Ready::needs_snapshot.
   void Need(raft::NodeId peer);
@@ -53,8 +57,9 @@ class SnapshotOffers {
  private:
   struct Offer {
     uint64_t id = 0;
-    uint64_t since = 0;  // a view is wanted; 0: it was not looked at yet
-    bool made = false;   // it is, or is being made
+    uint64_t since = 0;   // a view is wanted; 0: it was not looked at yet
+    bool made = false;    // it is, or is being made
+    bool paused = false;  // it is not to be made yet
     std::shared_ptr<OutgoingSnapshot> snapshot;  // null while it is made
     absl::Status failed;                         // or could not be
     uint64_t repeat_at = 0;
@@ -68,15 +73,17 @@ class SnapshotOffers {
 
   const SnapshotContext* const context_;
   const raft::GroupId group_;
+  SlowMembers& slow_;
   std::map<raft::NodeId, Offer> offers_;
 };
 
-// Keeps the log for the receivers until they have caught up, and slows writers
-// if it would outgrow its budget (docs/internals/repair.md, "Catching up").
+// Keeps the log for the receivers until they have caught up. If it would
+// outgrow its budget, it holds writes for less than a quarter of the time
+// (docs/internals/repair.md, "Catching up").
 class HeldLog final : public WriteGate {
  public:
-  HeldLog(const ReplicaContext* replica, WriteQueue* writes)
-      : replica_(*replica), writes_(*writes) {}
+  HeldLog(const ReplicaContext* replica, WriteQueue* writes, SlowMembers* slow)
+      : replica_(*replica), writes_(*writes), slow_(*slow) {}
 
   void Tick(uint64_t now);
   // The entries after this index are needed; 0: none are.
@@ -102,16 +109,22 @@ class HeldLog final : public WriteGate {
               uint64_t now);
   // The bytes by which the log may still grow; negative beyond its budget.
   double BytesLeft(const SnapshotInfo& snapshot) const;
+  // A period begins with a hold if the writers exceeded `rate_` in the last
+  // one.
+  void BeginPeriod(uint64_t now);
+  bool Holds(uint64_t now) const;
 
   const ReplicaContext& replica_;
   WriteQueue& writes_;
+  SlowMembers& slow_;
   std::map<std::shared_ptr<OutgoingSnapshot>, Receiver> receivers_;
   raft::Index index_;
   bool in_use_ = false;
   double rate_ = 0;  // in bytes per second; 0: no limit
-  // For small and for large writes, so that a small one waits for no large one.
-  // Each has the whole rate, which falls if they use more together.
-  std::array<PacedWrites, 2> paced_;
+  uint64_t period_began_ = 0;
+  uint64_t period_bytes_ = 0;  // of the writes that have arrived since then
+  uint64_t hold_ends_ = 0;
+  std::vector<Operation> held_;
   bool warned_ = false;
 };
 

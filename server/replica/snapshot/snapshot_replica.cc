@@ -20,8 +20,8 @@ ReplicaSnapshots::ReplicaSnapshots(const SnapshotContext* context,
     : context_(context),
       replica_(replica),
       compaction_(context, replica->group_, replica->machine_->applied().index),
-      offers_(context, replica->group_),
-      held_log_(&replica->context_, &replica->writes_),
+      offers_(context, replica->group_, &slow_),
+      held_log_(&replica->context_, &replica->writes_, &slow_),
       receiver_(context, replica->group_) {
   context_->store->SetServing(replica->group_, !replica->vacant());
 }
@@ -64,6 +64,9 @@ void ReplicaSnapshots::Tick(Turn& turn) {
   if (receiver_.blocked_by_old_copy()) DiscardOldCopy();
   if (discarding_) return;
   if (!fault_.out) compaction_.Tick(now, *core, turn.disk_low);
+  if (!slow_.empty()) {
+    slow_.Update(core->Status(), replica_->options_.keeper.tick_ms);
+  }
   if (offers_.Tick(now, replica_->options_.raft.heartbeat_ticks, core, turn)) {
     audit_wanted_ = true;
   }
@@ -202,6 +205,7 @@ absl::Status ReplicaSnapshots::Switch(raft::LogPosition position, Turn& turn) {
 void ReplicaSnapshots::AddStats(ReplicaStats* stats) const {
   stats->snapshot_index = compaction_.durable();
   stats->compactions = compaction_.compactions();
+  stats->too_slow = slow_.Ids();
   stats->fault = fault_.what;
   stats->out_of_service = fault_.out;
   receiver_.AddStats(expired_at_, stats);

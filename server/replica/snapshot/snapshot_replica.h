@@ -15,6 +15,7 @@
 #include "kv/renewal.h"
 #include "raft/ready.h"
 #include "server/replica/retreat.h"
+#include "server/replica/snapshot/slow_members.h"
 #include "server/replica/snapshot/snapshot_compaction.h"
 #include "server/replica/snapshot/snapshot_context.h"
 #include "server/replica/snapshot/snapshot_offers.h"
@@ -87,13 +88,14 @@ class ReplicaSnapshots {
 
   Compaction& compaction() { return compaction_; }
   const HeldLog& held_log() const { return held_log_; }
+  const SlowMembers& slow_members() const { return slow_; }
   SnapshotOffers& offers() { return offers_; }
   SnapshotReceiver& receiver() { return receiver_; }
   SnapshotStore& store() { return *context_->store; }
   // Nothing is sent, fetched or put in place.
   bool HasNoDuties() const {
     return state_ == State::kNormal && fault_.what.empty() && offers_.empty() &&
-           !held_log_.index() &&
+           !held_log_.index() && slow_.empty() &&
            receiver_.state() == SnapshotReceiver::State::kIdle;
   }
   void AddStats(ReplicaStats* stats) const;
@@ -145,6 +147,7 @@ class ReplicaSnapshots {
   const SnapshotContext* const context_;
   Replica* const replica_;
   Compaction compaction_;
+  SlowMembers slow_;
   SnapshotOffers offers_;
   HeldLog held_log_;
   SnapshotReceiver receiver_;

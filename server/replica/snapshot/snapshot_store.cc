@@ -24,6 +24,7 @@ struct Kept {
   std::map<raft::NodeId, std::shared_ptr<OutgoingSnapshot>> outgoing;
   int streams = 0;
   uint64_t used_nanos = 0;
+  bool withdrawn = false;
 
   // What it comes to; none while that is not known.
   std::optional<kv::StateMachine::StateHash> hash;
@@ -244,6 +245,10 @@ class SnapshotStore::Cursor : public SnapshotCursor {
       if (!store_->serving.contains(kept_->group)) {
         return NotServing(kept_->group);
       }
+      if (kept_->withdrawn) {
+        return absl::NotFoundError(
+            "the leader no longer has the log that follows this snapshot");
+      }
       kept_->used_nanos = store_->clock->MonotonicNanos();
     }
     waits_ = false;
@@ -433,12 +438,13 @@ std::vector<std::shared_ptr<OutgoingSnapshot>> SnapshotStore::Outgoing(
   return all;
 }
 
-void SnapshotStore::DropUnread(raft::GroupId group,
-                               raft::LogPosition position) {
-  impl_->DropIf([&](const Kept& entry) {
-    return entry.streams == 0 && entry.group == group &&
-           entry.info.meta.position == position;
-  });
+void SnapshotStore::Withdraw(raft::GroupId group, raft::LogPosition position) {
+  std::shared_ptr<Kept> dropped;  // released without the mutex
+  const std::lock_guard lock(impl_->mutex);
+  dropped = impl_->Find(group, position);
+  if (dropped == nullptr) return;
+  dropped->withdrawn = true;
+  std::erase(impl_->kept, dropped);
 }
 
 void SnapshotStore::Hashed(raft::GroupId group, raft::LogPosition position,

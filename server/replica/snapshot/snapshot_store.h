@@ -89,7 +89,8 @@ class SnapshotStore : public SnapshotProvider {
   bool KeepsFrom(raft::GroupId group, raft::Index at_least) const;
   std::vector<std::shared_ptr<OutgoingSnapshot>> Outgoing(
       raft::GroupId group) const;
-  void DropUnread(raft::GroupId group, raft::LogPosition position);
+  // Drops a snapshot, and ends the streams that read it.
+  void Withdraw(raft::GroupId group, raft::LogPosition position);
   // What the audit at this position has found of our own state: its hash; then,
   // once the replicas were compared, whether it may be sent.
   void Hashed(raft::GroupId group, raft::LogPosition position,

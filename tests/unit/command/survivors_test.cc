@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "client/admin/report/status_json.h"
 #include "client/command/base/admin_names.h"
 #include "tests/unit/command/fake_cluster.h"
 
@@ -137,6 +138,35 @@ TEST_F(SurvivorsTest, ASnapshotThatPassesIsNothingOneThatLastsCounts) {
   EXPECT_THAT(second.problems,
               ElementsAre(At(2) + " is stalled in group 0: it needs a "
                                   "snapshot"));
+}
+
+TEST_F(SurvivorsTest, AMemberThatIsTooSlowIsNamed) {
+  Peer(2)->set_behind(true);
+  Peer(2)->set_too_slow(true);
+  FirstLook();
+  EXPECT_THAT(first_.problems,
+              ElementsAre(At(2) + " is behind in group 0: its link or its disk "
+                                  "is too slow for the writes"));
+  EXPECT_EQ(StatusJson(first_)["groups"][0]["members"][2]["too_slow"], true);
+}
+
+TEST_F(SurvivorsTest, OverloadIsNamedBeforeItsEffectsAndCostsNoMargin) {
+  FirstLook();
+  EXPECT_FALSE(StatusJson(first_)["groups"][0].contains("overload"));
+  Replica(0)->set_overload(v1::ReplicaStatus::DISK);
+  FirstLook();
+  const std::string problem =
+      "group 0 is overloaded and rejects some writes: the disk of its leader " +
+      At(0) + " is the limit (write less, add servers, or use a faster disk)";
+  EXPECT_EQ(first_.verdict, Verdict::kDegraded);
+  EXPECT_THAT(first_.problems, ElementsAre(problem));
+  EXPECT_EQ(first_.groups[0].can_lose, 1);
+  EXPECT_TRUE(first_.Settled());
+  EXPECT_EQ(StatusJson(first_)["headline"], "Group 0 is overloaded");
+  EXPECT_EQ(StatusJson(first_)["groups"][0]["overload"], "disk");
+  Peer(2)->set_behind(true);
+  FirstLook();
+  EXPECT_THAT(first_.problems, ElementsAre(problem, ::testing::_));
 }
 
 class FiveSurvivorsTest : public SurvivorsTest {

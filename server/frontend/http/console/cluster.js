@@ -47,6 +47,7 @@ export const memberNotes = (member) => [
 export function groupState(group) {
   if (group.state === 'forming') return ['info', 'forming'];
   if (!group.leader) return ['bad', 'no leader'];
+  if (group.overload) return ['warn', 'overloaded'];
   if (group.members.some((member) => ['bad', 'warn'].includes(memberTone(member)))) return ['warn', 'degraded'];
   if (group.state === 'draining') return ['info', 'draining'];
   return group.changing ? ['info', 'changing'] : ['good', 'serving'];

@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
 #include "kv/snapshot/snapshot.h"
@@ -458,6 +459,94 @@ TEST_F(LongInstallTest, TheLogIsKeptAsFarAsTheDiskHasRoom) {
   disk.Measure();
   cluster_.Tick(60);
   EXPECT_LE(StatsOf(cluster_, leader_).log_bytes, 15 * kValueBytes);
+}
+
+// The follower receives one chunk in 1.5 s, and the writer is much faster.
+class SlowReceiverTest : public LongInstallTest {
+ protected:
+  static constexpr uint64_t kSecond = 1'000'000'000;
+
+  void SetUp() override {
+    LeaveBehind();
+    Faults([this](int, int, int, std::string* chunk) {
+      if (!chunk->empty()) next_chunk_at_ = Now() + 3 * kSecond / 2;
+      return chunk->empty() && Now() < next_chunk_at_ ? Fault::kHold
+                                                      : Fault::kNone;
+    });
+    cluster_.Restart(down_);
+  }
+
+  uint64_t Now() { return cluster_.clock().MonotonicNanos(); }
+  bool IsTooSlow() { return !StatsOf(cluster_, leader_).too_slow.empty(); }
+
+  // In each tick, the writer sends a put unless it waits for the last one.
+  // Returns the share of the ticks in which it did.
+  double WriteUntil(absl::FunctionRef<bool()> done) {
+    int ticks = 0;
+    int puts = 0;
+    for (; !done() && ticks < 3000; ++ticks, cluster_.Tick()) {
+      if (tag_ > kFirstTag) {
+        if (!cluster_.answers()->Has(tag_)) continue;
+        EXPECT_EQ(cluster_.answers()->Of(tag_).code, kv::Code::kOk);
+      }
+      Operation put = Put("later", std::string(kValueBytes, 'v'));
+      put.tag = ++tag_;
+      cluster_.Submit(leader_, std::move(put));
+      ++puts;
+    }
+    EXPECT_TRUE(done());
+    return static_cast<double>(puts) / ticks;
+  }
+  void WriteUntilItFails() {
+    WriteUntil([this] { return IsTooSlow() && cluster_.streams() == 0; });
+  }
+  // In seconds.
+  uint64_t AwaitNextTransfer() {
+    const uint64_t began = Now();
+    for (int i = 0; i < 3000 && cluster_.streams() == 0; ++i) cluster_.Tick();
+    return (Now() - began) / kSecond;
+  }
+
+ private:
+  static constexpr uint64_t kFirstTag = 1'000'000;
+  uint64_t tag_ = kFirstTag;
+  uint64_t next_chunk_at_ = 0;
+};
+
+TEST_F(SlowReceiverTest, CostsTheWriterLessThanAQuarterAndIsReported) {
+  const double share = WriteUntil([this] { return IsTooSlow(); });
+  EXPECT_GT(share, 0.75);
+  EXPECT_LT(share, 0.9) << "the follower gets no help";
+  EXPECT_THAT(StatsOf(cluster_, leader_).too_slow,
+              ::testing::ElementsAre(cluster_.map().nodes[down_].id));
+  const uint64_t later = Now() + 3 * kSecond;
+  EXPECT_GT(WriteUntil([&] { return Now() >= later; }), 0.99);
+  EXPECT_LT(StatsOf(cluster_, leader_).log_bytes, 40 * kValueBytes);
+}
+
+TEST_F(SlowReceiverTest, PausesLongerEachTimeAndReturnsWithAFasterLink) {
+  WriteUntilItFails();
+  const uint64_t first = AwaitNextTransfer();
+  EXPECT_GE(first, 2u);
+  WriteUntilItFails();
+  EXPECT_GE(AwaitNextTransfer(), first + 3);
+  EXPECT_EQ(StatsOf(cluster_, down_).received.done, 0u);
+  Faults(nullptr);
+  for (int i = 0; i < 3000 && IsTooSlow(); ++i) cluster_.Tick();
+  EXPECT_FALSE(IsTooSlow());
+  ExpectEqual(1);
+}
+
+TEST_F(SlowReceiverTest, DoesNotPauseWhenTheMajorityNeedsIt) {
+  WriteUntilItFails();
+  AwaitNextTransfer();
+  WriteUntilItFails();
+  Faults(nullptr);
+  cluster_.Crash((leader_ + 2) % 5);
+  cluster_.Crash((leader_ + 3) % 5);
+  cluster_.Tick(100);
+  EXPECT_EQ(StatsOf(cluster_, down_).received.done, 1u);
+  EXPECT_FALSE(IsTooSlow());
 }
 
 // Each call stands for ten seconds of a slow walk.

@@ -27,6 +27,33 @@ TEST_F(KeeperTest, AVoterThatIsAwayForTooLongIsReplacedByASpare) {
   ExpectTarget(Ids({1, 2, 4}), /*automatic=*/true);
 }
 
+TEST_F(KeeperTest, AVoterThatIsTooSlowKeepsItsPlaceOnlyIfItCatchesUp) {
+  too_slow = Ids({3});
+  Peer(3).silent_ticks = kReplaceAfter;
+  ExpectNothing(KeeperState::kNoSpare);
+  EXPECT_NE(keeper.status().Describe().find("is too slow to catch up, and"),
+            std::string::npos);
+  spares = {{NodeId(4), true}};
+  ExpectTarget(Ids({1, 2, 4}), /*automatic=*/true);
+  group.target = Ids({1, 2, 4});
+  group.automatic = true;
+  ExpectProposal({Ids({1, 2, 3}), {}, Ids({4})});
+  too_slow.clear();
+  Peer(3).silent_ticks = 0;
+  ExpectTarget(Ids({1, 2, 3}), /*automatic=*/false);
+}
+
+TEST_F(KeeperTest, ALearnerThatIsTooSlowIsGivenUpForASpare) {
+  group.target = Ids({1, 2, 4});
+  core.configuration.learners = too_slow = Ids({4});
+  Peers();
+  Peer(4).needs_snapshot = true;
+  spares = {{NodeId(5), true}};
+  ExpectNothing(KeeperState::kCatchingUp);
+  Peer(4).silent_ticks = kCandidateTimeout;
+  ExpectTarget(Ids({1, 2, 5}), /*automatic=*/false);
+}
+
 TEST_F(KeeperTest, NobodyIsReplacedWhenThatIsSwitchedOff) {
   KeeperOptions options = TestOptions();
   options.replace_after_ticks = 0;

@@ -79,8 +79,17 @@ class KeeperTest : public ::testing::Test {
   }
   KeeperAction Decide() {
     now += 1;
-    return keeper.Decide(
-        {NodeId(1), core, group, spares, now, {}, nodes, snapshots});
+    return keeper.Decide({NodeId(1),
+                          core,
+                          group,
+                          spares,
+                          now,
+                          {},
+                          nodes,
+                          snapshots,
+                          {},
+                          0,
+                          too_slow});
   }
   void ExpectNothing(KeeperState state) {
     const KeeperAction action = Decide();
@@ -122,6 +131,7 @@ class KeeperTest : public ::testing::Test {
   std::vector<SpareNode> spares;
   std::vector<kv::NodeInfo> nodes;
   std::vector<SentSnapshot> snapshots;
+  NodeIds too_slow;
   uint64_t now = 5000;
 };
 

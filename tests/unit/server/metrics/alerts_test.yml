@@ -34,6 +34,26 @@ tests:
               summary: B runs but does not do its work (unreachable); run kv739 status
               runbook: docs/operating/runbooks.md#kv739memberimpaired
 
+  # Group 0 is overloaded again and again, and group 1 only once.
+  - interval: 15s
+    input_series:
+      - series: kv739_group_overloaded{job="kv739", instance="A", group="0", limit="disk"}
+        values: 1 1 0 1 0 0 1 1 0 1 1 0x10
+      - series: kv739_group_overloaded{job="kv739", instance="A", group="0", limit="cpu"}
+        values: 0x20
+      - series: kv739_group_overloaded{job="kv739", instance="A", group="1", limit="cpu"}
+        values: 0 1 1 0x17
+    alert_rule_test:
+      - eval_time: 2m30s
+        alertname: Kv739GroupOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv739, group: "0", limit: disk}
+            exp_annotations:
+              summary: group 0 is overloaded and rejects writes; its leader's disk is the limit
+              runbook: docs/operating/runbooks.md#kv739groupoverloaded
+      - eval_time: 4m
+        alertname: Kv739GroupOverloaded
+
   # A leader, A, with two followers: B keeps up, C has stopped at entry 1000.
   # A's disk fills up. B applies nothing from the fifth minute on.
   - interval: 15s

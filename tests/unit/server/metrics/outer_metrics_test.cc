@@ -332,6 +332,29 @@ TEST(Metrics, TellEverythingUnderItsName) {
   EXPECT_LE(age, 120);
 }
 
+TEST(Metrics, CoverOverloadAndSlowMembers) {
+  FakeNode node;
+  node.stats.self = raft::NodeId(1);
+  node.stats.health.slow_link = true;
+  node.stats.replicas[0].overload = Bottleneck::kLink;
+  node.stats.replicas[0].too_slow = {raft::NodeId(3)};
+  const auto server = node.Start();
+  const std::string body = BodyOf(Get(server->port()));
+  const auto samples = Samples(body);
+  for (
+      const auto& [name, value] : std::map<std::string, double>{
+          {R"(kv739_group_overloaded{group="0",limit="cpu"})", 0},
+          {R"(kv739_group_overloaded{group="0",limit="disk"})", 0},
+          {R"(kv739_group_overloaded{group="0",limit="link"})", 1},
+          {R"(kv739_member_impaired{member="localhost:50051",reason="slow_link"})",
+           1},
+          {R"(kv739_member_impaired{member="localhost:50053",reason="too_slow"})",
+           1}}) {
+    EXPECT_EQ(samples.at(name), value) << name;
+  }
+  EXPECT_THAT(body, Not(HasSubstr(R"(overloaded{group="12")")));
+}
+
 TEST(Metrics, CoverExpiryTransactionsAndWatches) {
   FakeNode node;
   const auto server = node.Start();

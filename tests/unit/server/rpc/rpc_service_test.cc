@@ -430,6 +430,9 @@ TEST_F(RpcServiceTest, StatusShowsReplicas) {
   replica.data_model.prepared = 3;
   replica.data_model.oldest_intent = {4500, raft::GroupId(2), "k", 6};
   replica.data_model.expiry_backlog_ms = 1500;
+  replica.overload = Bottleneck::kDisk;
+  replica.too_slow = {replica.core.peers[0].id};
+  handler_.stats.health.slow_link = true;
   handler_.stats.replicas.push_back(replica);
   handler_.stats.map_epoch = 5;
   RpcServerOptions options = TestOptions();
@@ -462,6 +465,10 @@ TEST_F(RpcServiceTest, StatusShowsReplicas) {
   EXPECT_EQ(oldest.keys(), 6u);
   EXPECT_EQ(oldest.others(), 2u);
   EXPECT_EQ(response.replicas(0).expiry_backlog_seconds(), 1.5);
+  EXPECT_EQ(response.replicas(0).overload(), v1::ReplicaStatus::DISK);
+  EXPECT_TRUE(response.replicas(0).peers(0).too_slow());
+  ASSERT_EQ(response.warnings_size(), 1);
+  EXPECT_NE(response.warnings(0).find(" has a slow link"), std::string::npos);
   ASSERT_EQ(response.problems_size(), 1);
   EXPECT_EQ(response.problems(0), "the disk is full");
 }
