@@ -7,10 +7,11 @@ import {status} from './sources.js';
 import {icon, withCode} from './widgets.js';
 
 const SHOWN_PROBLEMS = 4;
+const UNREACHABLE = /^(\S+) is unreachable/;
 
 // What to do about a problem; the patterns match the words of `kv739 status`.
 const ADVICE = [
-  [/^(\S+) is unreachable/,
+  [UNREACHABLE,
    (server) => 'If the process has exited, start it on its host: `systemctl start kv739d` with the packages, ' +
        `\`kv739 server start ${server}\` under \`kv739d -c\`, or start its container. ` +
        `If it is permanently lost, remove it: \`kv739 member remove ${server}\`.`],
@@ -19,7 +20,7 @@ const ADVICE = [
 ];
 
 // Null while all slots are served.
-function outageText(cluster) {
+export function outageText(cluster) {
   if (cluster.groups.length === 0) return 'The cluster cannot be reached';
   if (cluster.unserved_slots > 0) return `Outage: requests for the keys of ${count(cluster.unserved_slots, 'slot')} fail`;
   if (cluster.closed?.standby) return null;
@@ -48,6 +49,13 @@ function marginText(cluster) {
   return Number.isFinite(least) ? `Every group can lose ${count(least, 'server')}.` : '';
 }
 
+// The unreachable servers share one line, so that lesser problems hide none of them.
+function unreachableLines(problems) {
+  const [first, ...others] = problems.filter((text) => UNREACHABLE.test(text));
+  if (others.length === 0) return first ? [first] : [];
+  return [`${first}; also unreachable: ${others.map((text) => text.match(UNREACHABLE)[1]).join(', ')}`];
+}
+
 // [{text, advice}]. Advice of one kind is given once, and problems with advice come first.
 function problemsOf(cluster) {
   const advised = [...cluster.closed?.reasons ?? [], ...cluster.backups ?? []];
@@ -57,9 +65,11 @@ function problemsOf(cluster) {
     unused.delete(kind);
     return kind ? kind[1](problem.match(kind[0])[1]) : advised.find((one) => one.problem === problem)?.advice;
   };
+  const withAdvice = (text) => ({text, advice: adviceFor(text)});
   return [
+    ...unreachableLines(cluster.problems).map(withAdvice),
     ...(cluster.outages ?? []).map(({slots, reason, advice}) => ({text: `${count(slots, 'slot')}: ${reason}`, advice})),
-    ...cluster.problems.filter((text) => !/^\d+ slots? \w+ not served$/.test(text)).map((text) => ({text, advice: adviceFor(text)})),
+    ...cluster.problems.filter((text) => !/^\d+ slots? \w+ not served$/.test(text) && !UNREACHABLE.test(text)).map(withAdvice),
     ...(cluster.stuck_transactions ?? []).map(({reason, advice}) => ({text: reason, advice})),
     ...[...cluster.changes ?? [], ...cluster.notices ?? []].map((text) => ({text})),
   ].sort((a, b) => Boolean(b.advice) - Boolean(a.advice));

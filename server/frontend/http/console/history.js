@@ -10,7 +10,7 @@ const RANGES = [['5', '5 min'], ['15', '15 min'], ['60', '1 hour']];
 
 const PLOTS = [
   {title: 'Requests', unit: 'per second', format: decimal,
-   series: [['reads_per_second', 'reads'], ['writes_per_second', 'writes'], ['errors_per_second', 'errors']]},
+   series: [['reads_per_second', 'reads'], ['writes_per_second', 'writes'], ['errors_per_second', 'server errors']]},
   {title: 'Read latency', unit: 'ms', format: millis, series: [['read_p50_ms', 'median'], ['read_p99_ms', 'p99']]},
   {title: 'Write latency', unit: 'ms', format: millis, series: [['write_p50_ms', 'median'], ['write_p99_ms', 'p99']]},
   {title: 'Keys', unit: 'count', format: whole, integers: true, series: [['keys', 'keys']]},

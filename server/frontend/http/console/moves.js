@@ -16,21 +16,24 @@ const detailsOf = (move) => [
   move.problem,
 ].filter(Boolean).join(', ');
 
-const outcome = h('p', {id: 'balance-outcome', role: 'status'});
+const outcome = h('p', {id: 'balance-outcome', class: 'error', role: 'status'});
+// The state and the moves that are shown. An error is removed when they change.
+let shown = '';
 
-async function sendChange(method, path, body, done) {
+// A success needs no message, because the next status shows it.
+async function sendChange(method, path, body) {
+  patch(outcome);
   try {
     await expectOk(await request(path, {method, body: body && JSON.stringify(body)}));
-    outcome.textContent = done;
     status.load();
   } catch (error) {
-    outcome.textContent = sentence(error.message);
+    patch(outcome, sentence(error.message));
   }
 }
 
 const cancel = ({id}) => confirmThen(
     `Cancel move ${id}? The copied data is discarded, and balancing pauses for ten minutes.`, 'Cancel move',
-    () => sendChange('DELETE', `v1/moves/${id}`, null, `Move ${id} is being cancelled.`));
+    () => sendChange('DELETE', `v1/moves/${id}`));
 
 // A bar without a value is for a move whose progress is unknown.
 const moveItem = (move) => h('li', {'data-key': move.id},
@@ -42,9 +45,13 @@ const moveItem = (move) => h('li', {'data-key': move.id},
 const controls = h('div');
 const body = h('div');
 
-function toggle(paused) {
-  if (paused) sendChange('PUT', 'v1/balancing', {state: 'on'}, 'Balancing is on.');
-  else sendChange('PUT', 'v1/balancing', {state: 'paused'}, 'Balancing is paused. Moves in progress will finish.');
+const toggle = (paused) => sendChange('PUT', 'v1/balancing', {state: paused ? 'on' : 'paused'});
+
+// The note is from the planner's last round, so it can be older than the state.
+function stateText(paused, note, moves) {
+  if (paused) return `Balancing is paused.${moves.length > 0 ? ' Moves in progress will finish.' : ''}`;
+  if (note && !note.startsWith('balancing is paused')) return sentence(note);
+  return moves.length === 0 && 'No slots are moving.';
 }
 
 export const balancing = {
@@ -52,9 +59,12 @@ export const balancing = {
   render({balancing: {state, note} = {}, moves = []}) {
     const paused = state === 'paused';
     const more = moves.slice(SHOWN_MOVES);
+    const current = [state, ...moves.map(({id}) => id)].join();
+    if (current !== shown) patch(outcome);
+    shown = current;
     patch(controls, Boolean(state) && h('button', {type: 'button', id: 'balancing', onclick: () => toggle(paused)}, paused ? 'Resume' : 'Pause'));
     patch(body,
-      h('p', {id: 'balance-state'}, note ? sentence(note) : moves.length === 0 && 'No slots are moving.'),
+      h('p', {id: 'balance-state'}, stateText(paused, note, moves)),
       h('ul', {class: 'moves'}, moves.slice(0, SHOWN_MOVES).map(moveItem)),
       more.length > 0 && h('details', {}, h('summary', {}, count(more.length, 'more move')), h('ul', {class: 'moves'}, more.map(moveItem))));
   },

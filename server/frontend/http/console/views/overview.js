@@ -2,6 +2,7 @@
 import {currentServers, groupState, releaseOf, serverState} from '../cluster.js';
 import {h, patch} from '../dom.js';
 import {DASH, count, decimal, isKnown, keyCount, size, sum} from '../format.js';
+import {outageText} from '../headline.js';
 import {historyCard, historySource} from '../history.js';
 import {linkTo} from '../route.js';
 import {status} from '../sources.js';
@@ -26,12 +27,13 @@ function serversTile(servers) {
     down > 0 ? badge('bad', `${down} down`) : detail);
 }
 
-function groupsTile({groups, moves = []}) {
+function groupsTile({groups, moves = [], unserved_slots: unserved}) {
   const degraded = groups.filter((group) => groupState(group)[0] === 'warn').length;
   const led = groups.filter((group) => group.leader).length;
   let detail = 'no slots are moving';
   if (degraded > 0) detail = badge('warn', `${degraded} degraded`);
   if (moves.length > 0) detail = badge('info', `${count(sum(moves, (move) => move.slots.length), 'slot')} moving`);
+  if (unserved > 0) detail = badge('bad', `${count(unserved, 'slot')} not served`);
   if (groups.some((group) => groupState(group)[0] === 'bad')) detail = badge('bad', `${groups.length - led} without a leader`);
   return tile(linkTo('groups'), 'Groups with a leader', `${led} of ${groups.length}`, detail);
 }
@@ -41,10 +43,11 @@ function diskTile(servers) {
   return tile(linkTo('servers', {sort: 'free_disk'}), 'Lowest free disk', size(fullest?.disk_free_bytes), fullest?.server);
 }
 
-function requestsTile() {
+// The servers count no error when a client finds no leader, so their figure is too low in an outage.
+function requestsTile(cluster) {
   const point = source.stale ? null : source.data?.points.at(-1);
   return tile(null, 'Requests per second', point ? decimal(point.reads_per_second + point.writes_per_second) : DASH,
-    point && `${decimal(point.errors_per_second)} errors per second`);
+    outageText(cluster) ? badge('bad', 'requests are failing') : point && `${decimal(point.errors_per_second)} errors per second`);
 }
 
 function serverMark(server) {
@@ -69,7 +72,7 @@ function render() {
   const servers = currentServers(cluster).sort((a, b) => compareText(a.server, b.server));
   patch(tiles, serversTile(servers), groupsTile(cluster),
     tile(linkTo('keys'), 'Keys', keyCount(cluster), isKnown(cluster.bytes) && `${size(cluster.bytes)} of data`),
-    requestsTile(), diskTile(servers));
+    requestsTile(cluster), diskTile(servers));
   const names = [...new Set(servers.map((server) => server.zone ?? ''))].sort(compareText);
   zones.hidden = !names.some(Boolean);
   patch(zoneRows, names.map((name) => zoneRow(name, servers.filter((server) => (server.zone ?? '') === name), cluster.zones ?? {})));
