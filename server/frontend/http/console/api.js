@@ -3,6 +3,8 @@
 // The server ends every request within 15 s.
 const TIMEOUT_MS = 20_000;
 const TOKEN = `kv739 token ${location.pathname}`;
+// The advice in these responses is about headers, parameters and routes, which only a program chooses.
+const STATUSES_FOR_PROGRAMS = [400, 404, 410, 412, 501];
 
 export function storedToken() {
   try {
@@ -33,8 +35,8 @@ export async function expectOk(response) {
   if (response.ok) return response;
   const error = await response.json().catch(() => ({}));
   const text = error.message || `the server returned ${response.status}`;
-  // The advice of a 401 repeats its message.
-  throw new HttpError(response.status, error.code, error.next && response.status !== 401 ? `${text}: ${error.next}` : text);
+  const helps = error.next && error.code !== 'denied' && !STATUSES_FOR_PROGRAMS.includes(response.status);
+  throw new HttpError(response.status, error.code, helps ? `${text}: ${error.next}` : text);
 }
 
 // fetch() with the token and a deadline, which covers the body too.
@@ -43,10 +45,11 @@ export async function request(path, {timeout = TIMEOUT_MS, token = storedToken()
   const headers = {'X-Requested-With': 'fetch', ...options.headers};
   if (token) headers.Authorization = `Bearer ${token}`;
   try {
-    return await fetch(path, {signal: AbortSignal.timeout(timeout), ...options, headers});
+    // A cached response would keep a time to live that was removed, because the version stays the same.
+    return await fetch(path, {cache: 'no-store', signal: AbortSignal.timeout(timeout), ...options, headers});
   } catch (error) {
     const why = error.name === 'TimeoutError' ? `no response within ${timeout / 1000} s` : 'the connection failed';
-    throw new Error(options.method ? `${why}; the change may have taken effect` : why);
+    throw new Error([undefined, 'HEAD'].includes(options.method) ? why : `${why}; the change may have taken effect`);
   }
 }
 

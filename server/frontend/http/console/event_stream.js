@@ -37,6 +37,7 @@ export function follow(path, on) {
     try {
       const headers = {Accept: 'text/event-stream', ...lastId && {'Last-Event-ID': lastId}};
       const response = await expectOk(await request(path, {headers, signal: connection.signal}));
+      if (stopped) return;
       on.open();
       await readBlocks(response, ({event = 'message', id = lastId, data}) => {
         if (stopped) return;

@@ -1,241 +1,200 @@
-// Reads, writes and deletes one key. Every change is conditional on the version that was read.
+// Shows the state of the key that the URL names, and passes the user's actions on to that state.
 // The element fires "keychange" after a write or a delete.
-import {bodyOf, expectOk, request} from './api.js';
 import {confirmThen, h, patch} from './dom.js';
-import {count, sentence, timeLeft} from './format.js';
-import {decode, isLong, nameOf, percentEncoded} from './key_names.js';
-import {viewOf} from './value_view.js';
+import {count, timeLeft, whole} from './format.js';
+import {isLong, isSameKey, keyParameter, nameOf} from './key_names.js';
+import {PAGE_ELEMENTS} from './key_requests.js';
+import {KeyState} from './key_state.js';
+import {linkWith} from './route.js';
+import {withLineEndsOf} from './value_view.js';
 import {card, textInput} from './widgets.js';
 
-// The key as the server has it, and the version that was read. No version: the key did not exist.
-let current = {key: null, version: null, expiresAt: null};
-let latestRead = 0;
-// Of a collection: where each page begins up to the one shown, and the next.
-let offsets = [];
-let nextOffset = 0;
+let state = new KeyState(null, render);
+// The states of keys that the user has left with a draft or a running change.
+let others = [];
+
+export const linkToOpen = (key) => linkWith({...keyParameter('key', key), offset: ''});
 
 const button = (id, text, onclick, attributes) => h('button', {type: 'button', id, onclick, ...attributes}, text);
+const form = (action, ...children) => h('form', {class: 'row', onsubmit(event) {
+  event.preventDefault();
+  action();
+}}, children);
 
-const keyInput = textInput({id: 'key', class: 'key', required: true, oninput: onKeyTyped});
-const valueInput = h('textarea', {id: 'value', class: 'key', rows: 8, spellcheck: 'false'});
-const valueView = h('pre', {id: 'value-view', class: 'key', tabindex: 0, 'aria-label': 'Stored value', hidden: true});
-const ttlInput = textInput({id: 'ttl', placeholder: '30s, 1.5h, 7d', title: 'Leave this empty to keep the time to live'});
+const keyInput = textInput({id: 'key', class: 'key', required: true, oninput: render});
+const about = h('p', {id: 'about', class: 'hint'});
+const valueInput = h('textarea', {id: 'value', class: 'key', rows: 7, spellcheck: 'false', oninput: () => state.edit(valueInput.value)});
+const valueField = h('div', {}, h('label', {for: 'value'}, 'Value'), valueInput);
+const storedView = h('div');
+const ttlInput = textInput({
+  id: 'ttl', placeholder: '30s, 1.5h, 7d', title: 'Leave this empty to keep the time to live',
+  oninput: () => state.update({ttl: ttlInput.value, outcome: null}),
+});
 const expires = h('span', {id: 'expires', class: 'hint'});
+const setTtl = h('button', {id: 'set-ttl'}, 'Set');
+const removeTtl = button('remove-ttl', 'Remove', () => state.touch(state.stored.version, 'off'));
+const actions = h('div', {class: 'row actions'});
+const changes = h('div', {},
+  h('label', {for: 'ttl'}, 'Time to live ', expires),
+  form(() => state.touch(state.stored.version, state.ttl.trim()), ttlInput, setTtl, removeTtl),
+  actions);
 const outcome = h('p', {id: 'outcome', role: 'status'});
-const setTtl = button('set-ttl', 'Set', () => attempt(touch, ttlInput.value.trim()));
-const removeTtl = button('remove-ttl', 'Remove', () => attempt(touch, 'off'));
-const writeButton = h('button', {id: 'write', class: 'primary'}, 'Write');
-const deleteButton = button('delete', 'Delete', () =>
-  confirmThen(`Delete the key ${nameOf(wanted().key)}? This cannot be undone.`, 'Delete key', () => attempt(deleteKey)));
-const earlier = button('earlier-elements', 'Previous', () => attempt(readElements, current.key, offsets.slice(0, -1)), {hidden: true});
-const later = button('later-elements', 'Next', () => attempt(readElements, current.key, [...offsets, nextOffset]), {hidden: true});
-const download = h('a', {id: 'download', hidden: true}, 'Download');
-
+const details = h('div', {}, valueField, storedView, changes, outcome);
+const otherKeys = h('ul', {id: 'other-keys', class: 'problems', 'aria-live': 'polite'});
 const element = card('editor', 'View and edit', null,
-  h('form', {id: 'edit', onsubmit: onSubmit},
-    h('label', {for: 'key'}, 'Key'),
-    h('div', {class: 'row'}, keyInput, button('read', 'Read', () => keyInput.reportValidity() && attempt(read, wanted().key))),
-    h('label', {for: 'value'}, 'Value'),
-    valueInput,
-    valueView,
-    h('label', {for: 'ttl'}, 'Time to live ', expires),
-    h('div', {class: 'row'}, ttlInput, setTtl, removeTtl),
-    h('div', {class: 'row actions'}, writeButton, deleteButton, download, earlier, later),
-    outcome));
+  h('label', {for: 'key'}, 'Key'), form(openTypedKey, keyInput, h('button', {id: 'read'}, 'Read')), about, details, otherKeys);
 
-function say(text, isError = false) {
-  outcome.textContent = text;
-  outcome.className = isError ? 'error' : '';
+// An input field drops line breaks.
+const namesOpenKey = () => state.key !== null && keyInput.value === nameOf(state.key).replace(/[\r\n]/g, '');
+
+function openTypedKey() {
+  if (namesOpenKey()) state.read();
+  else location.hash = linkToOpen(keyInput.value);
 }
 
-async function attempt(action, ...values) {
-  try {
-    await action(...values);
-  } catch (error) {
-    say(sentence(error.message), true);
-  }
+// Runs the method `change` of the open key's state, after a yes if there is a question. The answer
+// applies to the key and version that the question was about, even if the URL has changed since.
+function changeKey(change, question, yes) {
+  const [asked, {version}] = [state, state.stored];
+  const send = () => asked[change](version).then(() => element.dispatchEvent(new Event('keychange')));
+  if (question) confirmThen(question, yes, send);
+  else send();
 }
 
-function pathOf(key, route = 'kv') {
-  if (key === '.' || key === '..') throw new Error('a browser cannot request this key; use the kv739 command');
-  return `v1/${route}/${percentEncoded(key)}`;
-}
-
-// The key of the form, with its version if it was read. An input field drops line breaks.
-function wanted() {
-  const isCurrent = current.key !== null && keyInput.value === nameOf(current.key).replace(/[\r\n]/g, '');
-  return isCurrent ? current : {key: keyInput.value, version: null, expiresAt: null};
-}
-
-function expiryOf(response) {
-  const ttl = response.headers.get('KV739-TTL');
-  return ttl === null ? null : Date.now() + parseInt(ttl, 10);
-}
-
-function showState() {
-  const {version, expiresAt} = wanted();
-  let text = version === null ? '' : '(none)';
-  if (expiresAt !== null) text = expiresAt > Date.now() ? `(${timeLeft(expiresAt)} left)` : '(expired, unless renewed)';
-  patch(expires, text);
-  setTtl.disabled = version === null;
-  deleteButton.disabled = version === null;
-  removeTtl.disabled = expiresAt === null;
-}
-
-function setCurrent(key, version, expiresAt = null) {
-  current = {key, version, expiresAt};
-  showState();
-}
-
-// Null stands for a value that a text field would change.
-function showValue(text) {
-  valueInput.value = text ?? '';
-  valueInput.disabled = text === null;
-  writeButton.disabled = text === null;
+// Null if the draft began with the text that it replaces.
+function writeQuestion({key, stored, exists, overtaken}) {
+  if (stored.text === null) return `Replace the ${stored.page?.type ?? 'value'} in ${nameOf(key)} with your text? This cannot be undone.`;
+  if (!overtaken) return null;
+  return exists ? `${nameOf(key)} has changed since you began your draft. Overwrite that change?` :
+      `${nameOf(key)} no longer exists. Create it again?`;
 }
 
 // A link to the server would not carry the token.
-function offerDownload(key, content, view = null) {
-  valueView.textContent = view;
-  valueView.hidden = view === null;
-  earlier.hidden = later.hidden = true;
-  URL.revokeObjectURL(download.href);
-  download.hidden = content === undefined;
-  if (download.hidden) return;
-  download.href = URL.createObjectURL(new Blob([content], {type: 'application/octet-stream'}));
-  download.download = nameOf(key);
+function download() {
+  const href = URL.createObjectURL(new Blob([state.stored.bytes], {type: 'application/octet-stream'}));
+  h('a', {href, download: nameOf(state.key)}).click();
+  URL.revokeObjectURL(href);
 }
 
-function onKeyTyped() {
-  ++latestRead;
-  if (valueInput.disabled) showValue('');
-  offerDownload();
-  showState();
+function description({key, stored, exists}) {
+  if (isLong(key) && !exists) return 'This key does not exist. Only Redis commands can create such a long key.';
+  if (!exists) return 'This key does not exist. Write a value to create it.';
+  const {page, bytes, text, version} = stored;
+  if (page) return `A ${page.type} with ${count(page.size, 'element')}, version ${version}. Change it with Redis commands.`;
+  return `${count(bytes.length, 'byte')}, version ${version}.${text === null ? ' The value cannot be edited as text.' : ''}`;
 }
 
-async function readElements(key, pages) {
-  const thisRead = ++latestRead;
-  const response = await request(`${pathOf(key, 'elements')}?offset=${pages.at(-1)}`);
-  const page = await bodyOf(response, 'json');
-  if (thisRead !== latestRead) return;
-  offsets = pages;
-  nextOffset = page.offset + page.elements.length;
-  setCurrent(key, isLong(key) ? null : `"${page.version}"`, page.ttl_ms ? Date.now() + page.ttl_ms : null);
-  const word = (text) => typeof text === 'string' ? JSON.stringify(text) : nameOf(text);
-  offerDownload(key, undefined, page.elements.map((words, n) => `${page.offset + n}  ${words.map(word).join(' ')}`).join('\n'));
-  earlier.hidden = pages.length === 1;
-  later.hidden = nextOffset >= page.size;
-  say(`A ${page.type} with ${count(page.size, 'element')}, version ${page.version}. Change it with Redis commands.`);
+function pager({offset, elements, size}) {
+  const end = offset + elements.length;
+  const link = (id, text, to) => h('a', {id, 'data-key': id, href: linkWith({offset: to > 0 ? to : ''})}, text);
+  // A page of large elements is shorter, and so the previous one probably is.
+  const previous = Math.min(offset, size) - (end < size ? elements.length : PAGE_ELEMENTS);
+  return (offset > 0 || end < size) && h('nav', {id: 'pages', class: 'row', 'aria-label': 'Pages'},
+    h('span', {class: 'hint'}, end > offset ? `Elements ${whole(offset)}–${whole(end - 1)}` : 'This page is past the end.'),
+    offset > 0 && link('earlier-elements', 'Previous', previous),
+    end < size && link('later-elements', 'Next', end));
 }
 
-async function read(key) {
-  const thisRead = ++latestRead;
-  keyInput.value = nameOf(key);
-  ttlInput.value = '';
-  offerDownload();
-  showValue(null);
-  setCurrent(key, null);
-  say('Reading.');
-  if (isLong(key)) return readElements(key, [0]);
-  const response = await request(pathOf(key));
-  // A hash that is too large for a value.
-  if (response.status === 400 && thisRead === latestRead) return readElements(key, [0]);
-  const bytes = response.status === 404 ? null : await bodyOf(response, 'arrayBuffer');
-  if (thisRead !== latestRead) return;
-  if (bytes === null) {
-    showValue('');
-    return say('This key does not exist. Click Write to create it.');
+function storedValue({key, stored, exists, overtaken}) {
+  const view = exists && overtaken ? stored.text ?? stored.view : stored.view;
+  return [
+    exists && overtaken && h('p', {class: 'note'}, 'The key has changed since you began your draft. It now holds:'),
+    stored.page && pager(stored.page),
+    // Each page gets an element of its own, which is scrolled to the top.
+    view !== null && h('pre', {
+      id: 'value-view', class: 'key', tabindex: 0, 'aria-label': 'Stored value', 'data-key': JSON.stringify([key, stored.page?.offset]),
+    }, view),
+  ];
+}
+
+function actionButtons({key, stored, draft, exists, unsaved, request}) {
+  const action = (id, text, onclick, {enabled = true, ...attributes} = {}) =>
+    button(id, text, onclick, {'data-key': id, disabled: request !== null || !enabled, ...attributes});
+  return [
+    stored?.text === null && draft === null ?
+        action('replace', 'Replace with text', () => {
+          state.edit('');
+          valueInput.focus();
+        }) :
+        action('write', 'Write', () => changeKey('write', writeQuestion(state), 'Write'), {class: 'primary', enabled: draft !== null && stored !== null}),
+    action('delete', 'Delete', () => changeKey('delete', `Delete the key ${nameOf(key)}? This cannot be undone.`, 'Delete key'), {enabled: exists}),
+    stored?.bytes && action('download', 'Download', download),
+    unsaved && action('discard', 'Discard draft', () => state.update({draft: null, ttl: '', outcome: null})),
+  ];
+}
+
+const otherKey = ({key, request, outcome, unsaved}) => h('li', {class: outcome?.failed && 'error'},
+  h('a', {class: 'key', href: linkToOpen(key)}, nameOf(key)), ': ',
+  [request, outcome?.text, unsaved && 'Your draft is not saved.'].filter(Boolean).join(' '));
+
+function showExpiry() {
+  const expiresAt = state.stored?.expiresAt ?? null;
+  let text = state.exists ? '(none)' : '';
+  if (expiresAt !== null) text = expiresAt > Date.now() ? `(${timeLeft(expiresAt)} left)` : '(expired, unless renewed)';
+  patch(expires, text);
+}
+
+// Assigning the same text would move the cursor.
+function showInput(input, text) {
+  if (input.value !== text) input.value = text;
+  input.readOnly = state.request !== null;
+}
+
+function render() {
+  const {key, stored, draft, ttl, exists, request} = state;
+  patch(otherKeys, others.filter((other) => other.unfinished || other.outcome).map(otherKey));
+  // Nothing of the open key is shown under another name.
+  details.hidden = !namesOpenKey();
+  patch(about, details.hidden ? 'Choose a key from the list, or enter a name to read or create a key.' : stored && description(state));
+  if (details.hidden) return;
+  const text = draft?.text ?? stored?.text ?? null;
+  valueField.hidden = text === null || isLong(key);
+  changes.hidden = (stored === null && !state.unsaved) || isLong(key);
+  showInput(valueInput, withLineEndsOf('\n', text ?? ''));
+  showInput(ttlInput, ttl);
+  showExpiry();
+  setTtl.disabled = request !== null || !exists || ttl.trim() === '';
+  removeTtl.disabled = request !== null || !stored?.expiresAt;
+  patch(storedView, stored && storedValue(state));
+  patch(actions, actionButtons(state));
+  patch(outcome, request ?? state.outcome?.text);
+  outcome.className = state.outcome?.failed ? 'error' : '';
+}
+
+// On a phone the editor is below the list.
+const reveal = () => element.scrollIntoView({block: 'nearest'});
+
+// `key` is null if the URL names none.
+async function open(key, offset) {
+  if (isSameKey(key, state.key) && offset === state.offset) return render();
+  if (!isSameKey(key, state.key)) {
+    state.outcome = null;
+    const known = [state, ...others];
+    state = known.find((one) => isSameKey(one.key, key)) ?? new KeyState(key, render);
+    others = known.filter((one) => one !== state && one.unfinished);
   }
-  if (response.headers.get('KV739-Type') === 'collection') return readElements(key, [0]);
-  const text = decode(bytes);
-  const isHash = response.headers.get('KV739-Type') === 'hash';
-  const editable = !isHash && text !== null && !/[\0\r]/.test(text);
-  setCurrent(key, response.headers.get('ETag'), expiryOf(response));
-  showValue(editable ? text : null);
-  offerDownload(key, bytes, viewOf(bytes, isHash, editable ? text : null));
-  const why = isHash ? ' The value is a hash; change it with Redis commands.' : ' The value is not plain text.';
-  say(`${count(bytes.byteLength, 'byte')}, version ${current.version.replaceAll('"', '')}.` +
-      (editable ? '' : why));
+  const opened = state;
+  keyInput.value = nameOf(key ?? '');
+  opened.update({offset});
+  if (key === null) return;
+  reveal();
+  await opened.read();
+  if (opened === state) reveal();
 }
 
-// A request that fails with `conflict` if the key's version is not the one that was read.
-async function change(path, method, version, conflict, body) {
-  const headers = version === null ? {'If-None-Match': '*'} : {'If-Match': version};
-  const response = await request(path, {method, headers, body});
-  if (response.status === 412) throw new Error(conflict);
-  return expectOk(response);
-}
-
-// A put without a time to live would remove it, so an empty field stands for the time that is left.
-async function ttlQuery(key, version) {
-  let ttl = ttlInput.value.trim();
-  if (ttl === '' && version !== null) {
-    const response = await request(pathOf(key));
-    if (response.status !== 404) await expectOk(response);
-    ttl = response.headers.get('KV739-TTL') ?? '';
-  }
-  return ttl === '' || ttl === 'off' ? '' : `?${new URLSearchParams({ttl})}`;
-}
-
-// The server has parsed the time to live, so it reports what is left.
-async function showWritten(key, version, hasTtl) {
-  const response = hasTtl ? await request(pathOf(key)).catch(() => null) : null;
-  ttlInput.value = '';
-  if (response?.status === 404) setCurrent(key, null);
-  else setCurrent(key, version, response && expiryOf(response));
-}
-
-async function touch(ttl) {
-  if (ttl === '') throw new Error('Enter a time to live, such as 30s.');
-  const {key, version} = wanted();
-  await change(`${pathOf(key, 'touch')}?${new URLSearchParams({ttl})}`, 'POST', version,
-    'The key has changed or expired since you read it. Read it again first.');
-  await showWritten(key, version, ttl !== 'off');
-  say(ttl === 'off' ? 'The time to live was removed.' : 'The time to live was set.');
-}
-
-async function write() {
-  const {key, version} = wanted();
-  const value = valueInput.value;
-  const query = await ttlQuery(key, version);
-  const response = await change(pathOf(key) + query, 'PUT', version,
-    'The key already exists or has changed since you read it. Read it again before you write.', value);
-  await showWritten(key, response.headers.get('ETag'), query !== '');
-  offerDownload(key, value);
-  say('Written.');
-  element.dispatchEvent(new Event('keychange'));
-}
-
-function onSubmit(event) {
-  event.preventDefault();
-  attempt(write);
-}
-
-async function deleteKey() {
-  const {key, version} = wanted();
-  await change(pathOf(key), 'DELETE', version, 'The key has changed since you read it. Read it again before you delete it.');
-  setCurrent(key, null);
-  showValue('');
-  offerDownload();
-  say('Deleted.');
-  element.dispatchEvent(new Event('keychange'));
-}
-
-// Enter in the key's field must not create an empty key.
-keyInput.addEventListener('keydown', (event) => {
-  if (event.key !== 'Enter' || event.isComposing) return;
-  event.preventDefault();
-  if (valueInput.value === '' || wanted().version !== null) element.querySelector('#read').click();
-  else valueInput.focus();
+// The browser asks before a reload or a closed tab takes a draft with it.
+window.addEventListener('beforeunload', (event) => {
+  if ([state, ...others].some((one) => one.unfinished)) event.preventDefault();
 });
-showState();
 
 export const editor = {
   element,
-  tick: showState,
-  read(key) {
-    attempt(read, key);
-    // On a phone the editor is below the list.
-    requestAnimationFrame(() => keyInput.scrollIntoView({block: 'nearest'}));
+  open,
+  tick: showExpiry,
+  reread() {
+    if (state.key === null) return;
+    keyInput.value = nameOf(state.key);
+    state.read();
   },
+  reveal,
 };

@@ -4,6 +4,8 @@ const isBinary = (key) => typeof key === 'object';
 
 export const nameOf = (key) => isBinary(key) ? `base64 ${key.base64}` : key;
 
+export const isSameKey = (a, b) => JSON.stringify(a) === JSON.stringify(b);
+
 const bytesOf = (key) =>
   isBinary(key) ? Uint8Array.from(atob(key.base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(key);
 
@@ -40,8 +42,8 @@ export function foldersOf(key) {
 export const percentEncoded = (key) => isBinary(key) ?
     Array.from(bytesOf(key), (byte) => `%${byte.toString(16).padStart(2, '0')}`).join('') : encodeURIComponent(key);
 
-// In the console's URLs a key is `name=TEXT` or `name64=BASE64`.
-export const keyParameter = (name, key) => isBinary(key) ? {[`${name}64`]: key.base64} : {[name]: key};
+// In the console's URLs a key is `name=TEXT` or `name64=BASE64`. The other parameter is emptied.
+export const keyParameter = (name, key) => ({[name]: isBinary(key) ? '' : key, [`${name}64`]: key.base64});
 
 export function keyFromParameters(parameters, name) {
   try {

@@ -1,34 +1,22 @@
-// Read-only views of a value: the fields of a hash, indented JSON, or a hex dump.
+// A value as text: for editing, or for reading as elements, indented JSON or a hex dump.
 import {count} from './format.js';
-import {decode} from './key_names.js';
+import {decode, nameOf} from './key_names.js';
 
-const SHOWN_FIELDS = 1000;
 const SHOWN_BYTES = 4096;
 const MAX_INDENT = 40;
 
-const hex = (bytes, separator = '') => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(separator);
-const rest = (left, noun) => left > 0 ? [`(${count(left, `more ${noun}`)})`] : [];
+const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
 
-function quoted(bytes) {
-  const text = decode(bytes);
-  return text === null ? `0x${hex(bytes)}` : JSON.stringify(text);
-}
+// Null unless the bytes are text.
+const textOf = (bytes) => bytes.includes(0) ? null : decode(bytes);
 
-// After a format byte come fields and values, each with its length as a varint.
-function hashText(bytes) {
-  let at = 1;
-  const next = () => {
-    let length = 0;
-    for (let weight = 1, more = true; more; weight *= 128) {
-      length += (bytes[at] & 127) * weight;
-      more = bytes[at++] >= 128;
-    }
-    return bytes.subarray(at, at += length);
-  };
-  const fields = [];
-  while (at < bytes.length) fields.push([next(), next()]);
-  return [...fields.slice(0, SHOWN_FIELDS).map((field) => field.map(quoted).join(': ')),
-          ...rest(fields.length - SHOWN_FIELDS, 'field')].join('\n');
+// A text field turns every line ending into \n. This gives `text` the line endings of `model`.
+export const withLineEndsOf = (model, text) => text.replace(/\r\n?|\n/g, model.includes('\r\n') ? '\r\n' : '\n');
+
+// Null if editing would change more than the user types, as in a text with mixed line endings.
+export function editableText(bytes) {
+  const text = textOf(bytes);
+  return text !== null && withLineEndsOf(text, text) === text ? text : null;
 }
 
 // Works on the text, because parsing would round large numbers. Null unless it is an object or an array.
@@ -53,14 +41,20 @@ function hexDump(bytes) {
   for (let at = 0; at < Math.min(bytes.length, SHOWN_BYTES); at += 16) {
     const row = bytes.subarray(at, at + 16);
     const letters = String.fromCharCode(...row).replace(/[^ -~]/g, '.');
-    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex(row, ' ').padEnd(47)}  ${letters}`);
+    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex(row).padEnd(47)}  ${letters}`);
   }
-  return [...lines, ...rest(bytes.length - SHOWN_BYTES, 'byte')].join('\n');
+  if (bytes.length > SHOWN_BYTES) lines.push(`(${count(bytes.length - SHOWN_BYTES, 'more byte')})`);
+  return lines.join('\n');
 }
 
-// `text` is null unless the value is plain text. Returns null if that says it all.
-export function viewOf(buffer, isHash, text) {
-  const bytes = new Uint8Array(buffer);
-  if (isHash) return hashText(bytes);
-  return jsonText(decode(bytes)) ?? (text === null ? hexDump(bytes) : null);
+// Null if the editable text says it all.
+export function viewOfBytes(bytes) {
+  const text = textOf(bytes);
+  if (text === null) return hexDump(bytes);
+  return jsonText(text) ?? (editableText(bytes) === null ? text : null);
+}
+
+export function viewOfPage({offset, elements}) {
+  const word = (text) => typeof text === 'string' ? JSON.stringify(text) : nameOf(text);
+  return elements.map((words, n) => `${offset + n}  ${words.map(word).join(' ')}`).join('\n');
 }

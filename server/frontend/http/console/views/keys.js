@@ -2,10 +2,10 @@
 import {getJson} from '../api.js';
 import {h, patch} from '../dom.js';
 import {clock, count, isKnown, sentence, size} from '../format.js';
-import {editor} from '../key_editor.js';
-import {after, compareKeys, foldersOf, keyFromParameters, keyParameter, nameOf, percentEncoded} from '../key_names.js';
+import {editor, linkToOpen} from '../key_editor.js';
+import {after, compareKeys, foldersOf, isSameKey, keyFromParameters, keyParameter, nameOf, percentEncoded} from '../key_names.js';
 import {live} from '../live.js';
-import {currentRoute, linkTo} from '../route.js';
+import {currentRoute, linkWith, numberParameter, setParameters} from '../route.js';
 import {permittedPrefixes} from '../session.js';
 import {whoami} from '../sources.js';
 import {card, choices, icon, textInput} from '../widgets.js';
@@ -13,14 +13,12 @@ import {card, choices, icon, textInput} from '../widgets.js';
 const PAGE_ITEMS = 500;
 const MOST_ITEMS = 5000;  // on the page at a time
 
-let place = {prefix: '', key: null, flat: false};  // from the URL
-// Of `place`: {items, dropped, complete, cursor, unordered, at, error}. A folder has a `name`, a key a `key`.
+let place = {prefix: '', key: null, flat: false, pages: 1};  // from the URL
+// Of `place`: {items, pages, dropped, complete, cursor, unordered, at, error}. A folder has a `name`, a key a `key`.
 let listing = null;
 let lastLink = null;
 
-const linkFor = (prefix, key = '') =>
-  linkTo('keys', {...keyParameter('prefix', prefix), ...keyParameter('key', key), list: place.flat ? 'flat' : ''});
-const isSame = (a, b) => JSON.stringify(a) === JSON.stringify(b);
+const linkFor = (prefix) => linkWith({...keyParameter('prefix', prefix), pages: ''});
 
 const isFolder = (item) => 'name' in item;
 const sorted = (items) => items.sort((a, b) => compareKeys(a.name ?? a.key, b.name ?? b.key));
@@ -56,15 +54,29 @@ async function fetchListing(where, earlier) {
   return scanPage(where.prefix);
 }
 
-// Listings are not polled, because each one may search all slots.
+const hasMore = ({cursor, unordered, items}) => Boolean(cursor) && !(unordered && items.length >= MOST_ITEMS);
+
+// Lists as many pages as the URL asks for, after those of `earlier` if it is given. Listings are not
+// polled, because each one may search all slots.
 async function list(earlier) {
   const pending = {items: [], ...listing, loading: true};
   listing = pending;
   render();
-  const result = await fetchListing(place, earlier).catch((error) => ({items: [], ...earlier, error}));
-  if (listing !== pending) return;
+  let result = earlier;
+  do {
+    const before = result;
+    result = await fetchListing(place, before).then((page) => ({...page, pages: (before?.pages ?? 0) + 1}),
+      (error) => ({items: [], ...before, error}));
+    if (listing !== pending) return;
+  } while (!result.error && hasMore(result) && result.pages < place.pages);
   listing = {...result, at: Date.now()};
   render();
+}
+
+function more() {
+  if (listing.loading) return;
+  setParameters({pages: listing.pages + 1});
+  list(listing);
 }
 
 const prefixInput = textInput({id: 'prefix', class: 'key', placeholder: 'Key prefix', 'aria-label': 'Key prefix'});
@@ -72,7 +84,7 @@ const prefixInput = textInput({id: 'prefix', class: 'key', placeholder: 'Key pre
 function find(event) {
   event.preventDefault();
   const prefix = prefixInput.value === nameOf(place.prefix) ? place.prefix : prefixInput.value;
-  if (isSame(prefix, place.prefix)) list();
+  if (isSameKey(prefix, place.prefix)) list();
   else location.hash = linkFor(prefix);
 }
 
@@ -86,7 +98,7 @@ const browser = card('browser', 'Browse', listChoices,
 
 function crumbList() {
   const path = ['', ...foldersOf(place.prefix)];
-  if (!isSame(path.at(-1), place.prefix)) path.push(place.prefix);
+  if (!isSameKey(path.at(-1), place.prefix)) path.push(place.prefix);
   return h('ol', {}, path.map((prefix, i) => h('li', {},
     h('a', {href: linkFor(prefix), 'aria-current': i === path.length - 1 && 'location'},
       i === 0 ? 'All keys' : nameOf(after(path[i - 1], prefix))))));
@@ -102,9 +114,11 @@ const folderEntry = ({name, keys: n, exact}) =>
   entry('folder', name, {href: linkFor(name)}, isKnown(n) && `${exact ? '' : 'at least '}${count(n, 'key')}`);
 
 function keyEntry({key, bytes}) {
-  const open = isSame(key, place.key);
-  return entry('keys', key, {href: linkFor(place.prefix, key), 'aria-current': open && 'true', onclick: () => {
-    if (open) editor.read(key);
+  const open = isSameKey(key, place.key);
+  return entry('keys', key, {href: linkToOpen(key), 'aria-current': open && 'true', onclick: () => {
+    if (!open) return;
+    editor.reread();
+    editor.reveal();
   }}, isKnown(bytes) && size(bytes));
 }
 
@@ -135,11 +149,10 @@ function render() {
   patch(entries, listing.items.map((item) => isFolder(item) ? folderEntry(item) : keyEntry(item)));
   patch(found, listing.limited ? 'Your roles are limited to these prefixes.' : summary());
   found.className = (listing.complete && !listing.error) || listing.loading || listing.limited ? 'hint' : 'note';
-  patch(footer, Boolean(listing.cursor) && !(listing.unordered && listing.items.length >= MOST_ITEMS) &&
-      h('button', {type: 'button', id: 'more', onclick: () => listing.loading || list(listing)}, 'More'));
+  patch(footer, hasMore(listing) && h('button', {type: 'button', id: 'more', onclick: more}, 'More'));
 }
 
-function refresh() {
+function relist() {
   if (listing !== null && !listing.limited) list();
 }
 
@@ -148,18 +161,20 @@ function enter() {
   const previous = place;
   place = {
     prefix: keyFromParameters(parameters, 'prefix') ?? '',
-    key: keyFromParameters(parameters, 'key'),
+    key: keyFromParameters(parameters, 'key') || null,
     flat: parameters.get('list') === 'flat',
+    pages: numberParameter('pages') || 1,
   };
   lastLink = location.hash;
-  if (!isSame(previous.prefix, place.prefix) || previous.flat !== place.flat) {
+  if (!isSameKey(previous.prefix, place.prefix) || previous.flat !== place.flat) {
     listing = null;
     prefixInput.value = nameOf(place.prefix);
   }
-  if (place.key && !isSame(previous.key, place.key)) editor.read(place.key);
+  editor.open(place.key, numberParameter('offset'));
+  live.enter(keyFromParameters(parameters, 'watch') ?? '', parameters.get('live') === 'on');
 }
 
-editor.element.addEventListener('keychange', refresh);
+editor.element.addEventListener('keychange', relist);
 
 export const keys = {
   name: 'keys',
@@ -167,9 +182,12 @@ export const keys = {
   element: h('div', {class: 'view'}, h('div', {class: 'split'}, browser, editor.element), live.element),
   link: () => lastLink,
   enter,
-  leave: live.stop,
+  leave: live.leave,
   render,
-  refresh,
+  refresh() {
+    relist();
+    editor.reread();
+  },
   tick() {
     editor.tick();
     live.tick();
