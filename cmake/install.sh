@@ -26,7 +26,9 @@ declare -Ar PACKAGES=(
     iproute2 python3-redis python3-rq python3-yaml python3-cryptography e2fsprogs
     xfsprogs btrfs-progs'
   # The console's test clicks in it; without it that test is skipped.
-  [browser]='chromium chromium-driver'
+  [browser]='chromium chromium-driver libnss3-tools'
+  # For the console's long test; and firefox-esr, which only Debian has, and geckodriver, from conda-forge.
+  [firefox]='libnss3-tools'
   # For the long tests of Redis clients; and the npm packages that are installed below.
   [redis_clients]='python3-django-redis python3-limits ruby-redis ruby-activesupport php-cli php-redis
     nodejs ruby-sidekiq python3-celery python3-rq php-illuminate-queue php-illuminate-redis
@@ -105,6 +107,10 @@ install_packages() {
     # The oldest version that pauses between the pods of an update.
     conda_tool kubernetes-client=1.34 kubectl
     conda_tool kubernetes-server=1.34 kube-scheduler kube-apiserver kube-controller-manager
+  fi
+  if [[ " $* " == *' firefox '* ]]; then
+    if apt-cache pkgnames firefox-esr | grep -x firefox-esr >/dev/null; then install_missing firefox-esr; fi
+    conda_tool geckodriver geckodriver
   fi
   if [[ " $* " == *' image '* ]]; then conda_tool docker-compose docker-compose; fi
   if [[ " $* " == *' compare '* ]]; then

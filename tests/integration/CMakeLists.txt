@@ -142,6 +142,17 @@ add_test(NAME groups_of_three
 set_tests_properties(groups_of_three PROPERTIES LABELS integration TIMEOUT 400
   ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
+# The console in a browser on the servers' host, and on another host with TLS.
+function(kv739_console_test name labels case)
+  add_test(NAME console_${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/console_hosts.py --build ${PROJECT_BINARY_DIR} ${case})
+  set_tests_properties(console_${name} PROPERTIES LABELS "${labels}" TIMEOUT 600 SKIP_RETURN_CODE 77
+    SKIP_REGULAR_EXPRESSION "OK \\(skipped" ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endfunction()
+kv739_console_test(other_host integration OtherHost)
+kv739_console_test(same_host "integration;long" SameHost)
+kv739_console_test(firefox "integration;long" Firefox)
+
 add_test(NAME supervisor_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/supervisor.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(supervisor_test PROPERTIES LABELS integration TIMEOUT 400

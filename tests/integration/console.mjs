@@ -1,27 +1,15 @@
-// console.mjs HOST:PORT STEP...: uses a server's console as a person does. STEPS at the end of this
+// console.mjs SERVER STEP...: uses a server's console as a person does. STEPS at the end of this
 // file lists the steps; a step's arguments follow its name. Exits with status 77 without a browser.
 import assert from 'node:assert/strict';
 import {createServer} from 'node:http';
-import {click, command, devTools, find, open, press, quit, run, shows, showsAll, texts, type, until} from './browser.mjs';
+import {click, command, find, loggedErrors, open, press, quit, resized, run, shows, showsAll, texts, type, until} from './browser.mjs';
+import {carefulEditing} from './console_keys.mjs';
+import {api, base, batch, get, getJson, kv, put, useToken, visit} from './console_site.mjs';
 
-const [address, ...words] = process.argv.slice(2);
-const base = `http://${address}`;
+const words = process.argv.slice(3);
 const VIEWS = ['overview', 'servers', 'groups', 'keys', 'namespaces', 'events', 'backups'];
 const HEALTHY = /^All \d+ servers are up$/;
 const [LEFT, RIGHT] = ['\uE012', '\uE014'];
-
-const kv = (key) => `${base}/v1/kv/${encodeURIComponent(key)}`;
-const put = (key, body) => fetch(kv(key), {method: 'PUT', body});
-const get = async (key) => {
-  const response = await fetch(kv(key));
-  return response.ok ? response.text() : null;
-};
-const getJson = async (path) => (await fetch(base + path)).json();
-
-async function visit(view) {
-  await click(`#views [data-view=${view}]`);
-  await find(`#views [data-view=${view}][aria-current]`);
-}
 
 // Moves the page's clock, as when the computer has slept.
 const ADVANCE = 'const now = Date.now; Date.now = () => now() + arguments[0];' +
@@ -78,15 +66,22 @@ async function groups() {
   await shows('#slot', 'Slot 1 is in group 0.');
   await click('#groups tbody th a');
   await shows('#slot-legend', 'Group 0 has slots 0–4095');
+  await click('#check');
+  await shows('#check-result', 'all replicas are equal');
+}
 
+async function balancing() {
+  const state = async () => (await getJson('/v1/status')).balancing;
+  await visit('groups');
   await shows('#balancing', 'Pause');
   await click('#balancing');
   await shows('#balancing', 'Resume');
-  await shows('#balance-state', /paused/i);
+  await showsAll('#balance-state, #balance-outcome', ['Balancing is paused.', '']);
+  await until('the planner has paused', state, ({note}) => note.includes('paused'));
   await click('#balancing');
   await shows('#balancing', 'Pause');
-  await click('#check');
-  await shows('#check-result', 'all replicas are equal');
+  assert.doesNotMatch((await texts('#balance'))[0], /paused/);
+  assert.equal((await state()).state, 'on');
 }
 
 async function namespaces() {
@@ -94,7 +89,7 @@ async function namespaces() {
   await shows('#namespaces', 'This cluster has no namespace');
   const prefix = '<b>limited/';
   await put(`${prefix}a`, 'one');
-  const added = await fetch(`${base}/v1/namespaces/limited`,
+  const added = await api('/v1/namespaces/limited',
       {method: 'PUT', body: JSON.stringify({prefix, sorted: true, max_keys: 1})});
   assert.equal(added.status, 204);
   await until('the namespace is full', () => getJson('/v1/namespaces/limited'),
@@ -102,7 +97,7 @@ async function namespaces() {
   await click('#refresh');
   await shows('#namespaces tbody tr', /limited\s+full\s+<b>limited\/\s+1\s+of 1[^]*no quota[^]*ready/);
   await find('#namespaces .meter.bad');
-  await fetch(kv(`${prefix}a`), {method: 'DELETE'});
+  await api(kv(`${prefix}a`), {method: 'DELETE'});
   await until('it has space again', () => getJson('/v1/namespaces/limited'), ({full}) => !full);
 }
 
@@ -122,22 +117,19 @@ async function backups() {
   await shows('#backups', 'This cluster has no backup');
 }
 
-async function phone() {
-  await devTools('Emulation.setDeviceMetricsOverride', {width: 390, height: 844, deviceScaleFactor: 1, mobile: false});
+const phone = () => resized(390, 844, async () => {
   for (const view of VIEWS) {
     await visit(view);
     const overflowing = () => run('return [document.documentElement, ...document.querySelectorAll(".scroll")]' +
         '.filter((e) => e.scrollWidth > e.clientWidth).length');
     await until(`the view ${view} fits a phone`, overflowing, (n) => n === 0);
   }
-  await devTools('Emulation.clearDeviceMetricsOverride');
-}
+});
 
 async function valueViews() {
   await put('view/json', '{"id":12345678901234567890,"a,b":[]}');
-  await fetch(`${base}/v1/batch`, {method: 'POST', body: JSON.stringify(
-    {operations: [{op: 'set', key: 'view/hash', value: '\x01\x04name\x03<b>', hash: true}]})});
-  for (const [key, view] of [['view/json', /^\{\s+"id": 12345678901234567890,\s+"a,b": \[\]\s+\}$/], ['view/hash', '"name": "<b>"']]) {
+  await batch([{op: 'set', key: 'view/hash', value: '\x01\x04name\x03<b>', hash: true}]);
+  for (const [key, view] of [['view/json', /^\{\s+"id": 12345678901234567890,\s+"a,b": \[\]\s+\}$/], ['view/hash', '"name" "<b>"']]) {
     await type('#key', key);
     await click('#read');
     await shows('#value-view', view);
@@ -149,7 +141,7 @@ async function elements() {
   await visit('keys');
   await type('#key', 'c/z');
   await click('#read');
-  await shows('#outcome', /^A zset with 500 elements/);
+  await shows('#about', /^A zset with 500 elements/);
   await click('#later-elements');
   await shows('#value-view', /^100\s+"101" "101"/);
   await click('#earlier-elements');
@@ -158,19 +150,19 @@ async function elements() {
   await click('#find button');
   await showsAll('#list .key', ['k'.repeat(4094), 'z']);
   await click('#list .key');
-  await shows('#outcome', /^A string with 1 element/);
+  await shows('#about', /^A string with 1 element/);
 }
 
 async function folders() {
   await Promise.all([put('shop/b', '1'), put('shop/a', '22'), put('shop/orders/1', 'x'), put('shop/orders/2', 'y'),
-                     fetch(`${base}/v1/kv/shop/%ff/%fe`, {method: 'PUT', body: new Uint8Array([255])})]);
+                     api('/v1/kv/shop/%ff/%fe', {method: 'PUT', body: new Uint8Array([255])})]);
   await type('#prefix', 'shop/');
   await click('#find button');
   await showsAll('#list .key', ['a', 'b', 'orders/', 'base64 /y8=']);
   await click('#list li:nth-child(4) a');
   await showsAll('#list .key', ['base64 /g==']);
   await click('#list a');
-  await shows('#outcome', 'not plain text');
+  await shows('#about', 'cannot be edited as text');
   await shows('#value-view', /^0000 +ff +\.$/);
   await click('#crumbs li:nth-child(2) a');
   await shows('#list a', /orders\/\s+2 keys/);
@@ -184,8 +176,7 @@ async function folders() {
 
 async function paging() {
   const names = Array.from({length: 502}, (_, i) => String(1000 + i));
-  const operations = [...names, '2/x'].map((name) => ({op: 'set', key: `many/${name}`, value: ''}));
-  await fetch(`${base}/v1/batch`, {method: 'POST', body: JSON.stringify({operations})});
+  await batch([...names, '2/x'].map((name) => ({op: 'set', key: `many/${name}`, value: ''})));
   await type('#prefix', 'many/');
   await click('#find button');
   await shows('#found', '500 keys so far');
@@ -214,16 +205,18 @@ async function editing() {
   await type('#value', 'four');
   await click('#write');
   await shows('#outcome', 'has changed since you read it');
+  await click('#discard');
+  await showsAll('#value', ['three']);
+  await put(key, 'five');
   await click('#delete');
   await click('#question-yes');
-  await shows('#outcome', 'before you delete it');
-  assert.equal(await get(key), 'three', "another client's value was lost");
+  await shows('#outcome', 'has changed since you read it');
+  assert.equal(await get(key), 'five', "another client's value was lost");
 
-  await click('#read');
-  await showsAll('#value', ['three']);
+  await showsAll('#value', ['five']);
   await click('#delete');
   await click('#question button[value=no]');
-  assert.equal(await get(key), 'three', 'deleted after a no');
+  assert.equal(await get(key), 'five', 'deleted after a no');
   await click('#delete');
   await click('#question-yes');
   await shows('#outcome', 'Deleted.');
@@ -233,23 +226,22 @@ async function editing() {
 
 async function timeToLive() {
   const key = 'live/<b>a</b>';
-  await fetch(`${kv(key)}?ttl=3h`, {method: 'PUT', body: 'one'});
-  await put('live/config', '{"retries": 3}');
   await type('#live-prefix', 'live/');
   await click('#live-start');
-  await shows('#live-state', 'Watching 2 keys');
-  await shows('#live-keys tr', /live\/<b>a<\/b>\s+one\s+3 h/);
+  await shows('#live-state', 'Watching');
+  await api(`${kv(key)}?ttl=3h`, {method: 'PUT', body: 'one'});
+  await shows('#live-changes tr', /live\/<b>a<\/b>\s+put\s+one\s+3 h/);
 
   await type('#key', key);
   await click('#read');
   await shows('#expires', '3 h left');
   await type('#value', 'two');
   await click('#write');
-  await shows('#live-keys tr', /live\/<b>a<\/b>\s+two\s+3 h/);
+  await shows('#live-changes tr', /live\/<b>a<\/b>\s+put\s+two\s+3 h/);
   await shows('#outcome', 'Written.');
   await click('#remove-ttl');
   await shows('#expires', 'none');
-  assert.equal((await fetch(kv(key))).headers.get('KV739-TTL'), null);
+  assert.equal((await api(kv(key))).headers.get('KV739-TTL'), null);
   await type('#ttl', 'soon');
   await click('#set-ttl');
   await shows('#outcome', 'such as 500ms');
@@ -257,9 +249,8 @@ async function timeToLive() {
   await click('#set-ttl');
   await shows('#expires', '7 d left');
 
-  await fetch(`${kv('live/session')}?ttl=50ms`, {method: 'PUT', body: 'x'});
-  await shows('#live-keys', 'expired');
-  await shows('#live-state', 'Watching 2 keys');
+  await api(`${kv('live/session')}?ttl=50ms`, {method: 'PUT', body: 'x'});
+  await shows('#live-changes', 'expired');
 }
 
 async function keys() {
@@ -300,6 +291,17 @@ async function signIn(token) {
   await shows('#identity', 'writer of shop/');
   await click('#sign-out');
   await shows('#who', 'Not signed in');
+}
+
+// The last steps of signing in from another host. Later steps act with this token of the admin "ann".
+async function operator(token) {
+  useToken(token);
+  await until('the server knows the token', () => api('/v1/status'), ({ok}) => ok);
+  await shows('#headline-text', 'Sign in to see this cluster');
+  await click('#headline button');
+  await type('#token', token);
+  await click('#sign-in button');
+  await shows('#who', 'ann');
 }
 
 // Runs `use` with the page served by a relay. Its `answers` replace those of the server, by path.
@@ -343,16 +345,25 @@ async function gapsStayGaps(relay) {
 async function movesAreMarked(relay) {
   const moves = [{id: 7, from: 0, to: 1, slots: [0, 1], cancelled: false, begun: true, bytes: 2048, done: 0.5, phase: 'copying'}];
   relay.answers['/v1/status'] = [200, {...await getJson('/v1/status'), moves}];
-  relay.answers['/v1/moves/7'] = [200, {}];
   await visit('groups');
   await click('#refresh');
   await find('#moving path');
   await press('#slot-map', RIGHT);
   await shows('#slot', 'It is moving to group 1.');
+  relay.answers['/v1/moves/7'] = [503, {message: 'no leader'}];
   await click('.moves button');
   await click('#question-yes');
-  await shows('#balance-outcome', 'Move 7 is being cancelled');
-  assert.ok(relay.requests.includes('DELETE /v1/moves/7'));
+  await shows('#balance-outcome', 'No leader.');
+
+  relay.answers['/v1/moves/7'] = [200, {}];
+  await click('.moves button');
+  moves[0].cancelled = true;
+  await click('#question-yes');
+  await shows('.moves', 'cancelling');
+  await until('the move is cancelled again', () => relay.requests.filter((one) => one === 'DELETE /v1/moves/7').length === 2);
+  moves.pop();
+  await click('#refresh');
+  await until('the card forgets the move', () => texts('#balance'), ([text]) => !/cancel|leader/i.test(text));
 }
 
 async function olderServers(relay) {
@@ -434,12 +445,28 @@ async function down(server) {
   await shows('#groups .member.bad', `${server} down`);
 }
 
+// The two servers were the majority of a group.
+async function outage(first, second) {
+  await until('slots are not served', () => getJson('/v1/status'), (status) => status.unserved_slots > 0);
+  await click('#refresh');
+  await shows('#meaning', 'Outage');
+  await until('the first problem names both servers', () => texts('#headline li'),
+      ([problem]) => problem.includes(first) && problem.includes(second));
+  await shows('#tiles .tile', /^Requests per second[^]*requests are failing$/);
+  assert.doesNotMatch((await texts('#tiles'))[0], /0 errors|no slots are moving/);
+}
+
 async function look(view, text) {
   await visit(view);
   await shows('main', text);
 }
 
-const STEPS = {elements, overview, servers, groups, keys, namespaces, events, backups, phone, 'sign-in': signIn, faults, down, look};
+const STEPS = {
+  elements, overview, servers, groups, balancing, keys, 'careful-editing': carefulEditing, namespaces, events, backups, phone,
+  'sign-in': signIn, operator, faults, down, outage, look,
+};
+// The steps cause these responses.
+const EXPECTED_ERRORS = /status of (401|403|412|503)|v1\/kv\/.*status of 404|ttl=(soon|60)|kv\/w%2Flarge .*status of 400/;
 
 try {
   await open(`${base}/`);
@@ -447,9 +474,7 @@ try {
     const step = STEPS[words.shift()];
     await step(...words.splice(0, step.length));
   }
-  const errors = (await command('POST', '/se/log', {type: 'browser'}))
-      .filter(({level, message}) => level === 'SEVERE' && !/status of (403|412|503)|v1\/kv\/.*status of 404|ttl=soon/.test(message));
-  assert.deepEqual(errors, [], 'the page has errors');
+  assert.deepEqual((await loggedErrors()).filter((message) => !EXPECTED_ERRORS.test(message)), [], 'the page has errors');
 } finally {
   await quit();
 }

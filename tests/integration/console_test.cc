@@ -48,8 +48,8 @@ TEST_F(ConsoleTest, APersonFindsChangesAndSteers) {
   const std::string token(absl::StripAsciiWhitespace(added->output));
 
   // The overview comes late, when the servers have some history.
-  if (!Use(0, {"keys", "servers", "groups", "namespaces", "events", "backups",
-               "sign-in", token, "faults", "overview", "phone"})) {
+  if (!Use(0, {"keys", "servers", "groups", "balancing", "namespaces", "events",
+               "backups", "sign-in", token, "faults", "overview", "phone"})) {
     GTEST_SKIP() << "there is no browser";
   }
   cluster().KillHard(4);
