@@ -144,6 +144,8 @@ void Engine::Begin(const OperationPtr& operation) {
   if (operation->request.IsWrite()) {
     operation->paced_at = now_;
     BeginWrite(operation);
+  } else if (!get_queues_.empty() && request.action == kv::Action::kGet) {
+    BeginGet(operation);
   } else {
     Send(operation);
   }
@@ -360,7 +362,7 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
   StopWaiting(operation);
   DropAttempts(operation);
   timers_.Disarm(operation.get());
-  operation->phase = Phase::kDone;
+  const Phase phase = std::exchange(operation->phase, Phase::kDone);
   operation->result = std::move(result);
   if (operation->for_engine) return;
   if (operation->is_part) return OnPartFinished(operation);
@@ -386,6 +388,8 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
     Measure(*operation);
     ReleaseIdentity(operation);
     PumpWaiting(key);
+  } else if (operation->request.action == kv::Action::kGet) {
+    EndGet(*operation, /*was_queued=*/phase == Phase::kQueued);
   }
 }
 

@@ -33,7 +33,8 @@
 // sooner, the member's silence is counted across them. A leader that answers
 // other requests of the group is not silent.
 //
-// Writes are paced, and wait in their session (docs/internals/overload.md).
+// Writes are paced, and wait in their session. Gets are paced once they are
+// slow (docs/internals/overload.md).
 //
 // Requests go only to servers of the cluster that the engine has adopted
 // (engine_identity.cc). When that cluster is created again, the engine takes
@@ -219,8 +220,9 @@ class Engine {
   using Phase = Operation::Phase;
 
   static constexpr char kQueuedTooLong[] =
-      "deadline exceeded, nothing took effect: the write was queued behind "
-      "earlier writes of this client; start fewer at once or raise the timeout";
+      "deadline exceeded, nothing took effect: the call was queued behind "
+      "earlier calls of this client; start fewer at once or raise the timeout";
+  static constexpr Instant kSlowGet = 250 * kMillisecond;
 
   struct Attempt {
     OperationPtr operation;
@@ -250,6 +252,14 @@ class Engine {
     FullSessions full;
 
     bool has_waiting() const { return pacer.waiting().total() > 0; }
+  };
+  // Stale gets have their own queue, because they need no leader.
+  using GetQueueKey = std::pair<raft::GroupId, /*stale=*/bool>;
+  struct GetQueue {
+    kv::Pacer pacer{
+        {.target = kSlowGet, .first_window = 1 << 20, .least_writes = 2}};
+    std::list<OperationPtr> waiting;
+    uint32_t value_bytes = 0;  // the mean of recent results
   };
 
   // The course of one operation (engine.cc).
@@ -371,6 +381,14 @@ class Engine {
   void StopWaiting(const OperationPtr& operation);
   // It waits only because earlier writes are in flight to a connected server.
   bool WaitsForWindow(const Operation& operation);
+  void RejectForBacklog(const OperationPtr& operation);
+  // `operation` is the next one to leave the queue of `pacer`.
+  bool FinishIfAboutToExpire(const OperationPtr& operation, kv::Pacer* pacer);
+
+  // Slow gets (engine_gets.cc).
+  void BeginGet(const OperationPtr& get);
+  void EndGet(Operation& get, bool was_queued);
+  void PumpGets(GetQueueKey key);
 
   // Answers (engine_answers.cc).
   void OnAnswer(NodeIndex node, kv::Result&& answer);
@@ -410,6 +428,7 @@ class Engine {
   absl::flat_hash_map<uint64_t, Attempt> attempts_;
   std::vector<NodeQueue> queues_;
   std::map<SessionKey, Session> sessions_;
+  std::map<GetQueueKey, GetQueue> get_queues_;  // only of slow groups
   TimerWheel<Operation> timers_{&Operation::hook};
   // Refused by groups that do not serve their slots, and not tried again since:
   // as long as there are any, the map is fetched in a hurry.

@@ -25,14 +25,6 @@ uint32_t LargeBytesOf(const Operation& write, kv::Pacer::Share share) {
              : 0;
 }
 
-// The write has spent nearly all of its time waiting. If it were sent now, it
-// would most likely end with an unknown outcome.
-bool IsAboutToExpire(Instant waited, Instant left, const kv::Pacer& pacer) {
-  constexpr int kWaitedPerLeft = 16;
-  return left <
-         waited / kWaitedPerLeft + std::min(pacer.latency(), pacer.target());
-}
-
 }  // namespace
 
 void Engine::BeginWrite(const OperationPtr& operation) {
@@ -54,12 +46,7 @@ void Engine::BeginWrite(const OperationPtr& operation) {
   if (session->has_waiting() &&
       session->pacer.Rejects(lane, left, left / 3, now_)) {
     KV739_PROBE(client_rejects_a_write_for_its_backlog);
-    operation->last_subcode = kv::Subcode::kBacklog;
-    return FinishFailed(
-        operation, kv::Code::kOverloaded,
-        absl::StrCat("group ", operation->group.value(),
-                     " commits fewer writes than this client sends, so the "
-                     "write would wait too long; retry later, or write less"));
+    return RejectForBacklog(operation);
   }
   if (lane == kv::Pacer::kLarge && session->tracker.is_open()) {
     KV739_PROBE(client_large_write_waits);
@@ -118,12 +105,39 @@ void Engine::StopWaiting(const OperationPtr& operation) {
 }
 
 bool Engine::WaitsForWindow(const Operation& operation) {
-  if (operation.phase != Phase::kWaiting ||
-      !sessions_.at(operation.session_key()).tracker.is_open()) {
+  if (operation.phase != Phase::kQueued &&
+      (operation.phase != Phase::kWaiting ||
+       !sessions_.at(operation.session_key()).tracker.is_open())) {
     return false;
   }
   const std::optional<NodeIndex> node = router_.Target(operation.group);
   return node && router_.health(*node).connected();
+}
+
+void Engine::RejectForBacklog(const OperationPtr& operation) {
+  operation->last_subcode = kv::Subcode::kBacklog;
+  FinishFailed(
+      operation, kv::Code::kOverloaded,
+      absl::StrCat("group ", operation->group.value(),
+                   " serves fewer calls than this client makes, so this one "
+                   "would wait too long; retry later, or reduce the load"));
+}
+
+// An operation that has spent nearly all of its time waiting would most likely
+// end without a response, which for a write means an unknown outcome.
+bool Engine::FinishIfAboutToExpire(const OperationPtr& operation,
+                                   kv::Pacer* pacer) {
+  constexpr int kWaitedPerLeft = 16;
+  const Instant waited = now_ - operation->waiting_since;
+  if (!pacer->Drains(now_) || waited == 0 ||
+      operation->deadline - now_ >=
+          waited / kWaitedPerLeft +
+              std::min(pacer->latency(), pacer->target())) {
+    return false;
+  }
+  pacer->NoteOverload();
+  FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
+  return true;
 }
 
 void Engine::OpenSession(SessionKey key) {
@@ -222,13 +236,7 @@ void Engine::PumpWaiting(SessionKey key) {
     std::list<OperationPtr>& waiting = session.waiting[lane];
     while (!waiting.empty() && HasRoom(session, *waiting.front())) {
       const OperationPtr operation = waiting.front();
-      if (session.pacer.Drains(now_) &&
-          IsAboutToExpire(now_ - operation->waiting_since,
-                          operation->deadline - now_, session.pacer)) {
-        session.pacer.NoteOverload();
-        FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
-        continue;
-      }
+      if (FinishIfAboutToExpire(operation, &session.pacer)) continue;
       StopWaiting(operation);
       operation->phase = Phase::kNew;
       if (const raft::GroupId owner = router_.GroupOf(operation->slot);

@@ -115,7 +115,7 @@ class Operation {
   friend class Engine;
 
   // The rest is the engine's, under its owner's lock.
-  enum class Phase { kNew, kWaiting, kTrying, kBackoff, kDone };
+  enum class Phase { kNew, kWaiting, kQueued, kTrying, kBackoff, kDone };
 
   SessionKey session_key() const {
     return {group, opens_for_batches || request.IsRedisBatch()};
@@ -143,10 +143,11 @@ class Operation {
   Instant connect_by = kNever;  // its end while no server was ever connected
   kv::Slot slot = 0;
   kv::SlotFunction function = kv::SlotFunction::kHash;  // that has found it
-  raft::GroupId group;     // that the current try goes to
-  WriteIdentity identity;  // of a write
-  // Of a write in one of the engine's sessions: its part of the window, when it
-  // entered that, and the cost in flight then.
+  raft::GroupId group;                     // that the current try goes to
+  WriteIdentity identity;                  // of a write
+  std::optional<raft::GroupId> get_queue;  // of a paced get
+  // Of a paced operation: its part of the window, when it entered that, and the
+  // cost in flight then.
   kv::Pacer::Share share;
   Instant paced_at = 0;
   uint64_t ahead = 0;
@@ -173,7 +174,8 @@ class Operation {
   // Nodes that had one, the last at the end; some of them when they are many.
   absl::InlinedVector<NodeIndex, 4> troubled;
   TimerWheel<Operation>::Hook hook;
-  // Place among those that wait for the session of their group.
+  // Place among those that wait for the session of their group, or in its
+  // queue.
   std::list<std::shared_ptr<Operation>>::iterator waiting;
   Instant waiting_since = 0;
 };

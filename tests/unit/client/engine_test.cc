@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <deque>
 #include <memory>
 #include <set>
@@ -699,6 +700,34 @@ TEST_F(EngineTest, ABurstUsesItsTimeoutButOverloadIsRejectedAtOnce) {
   EXPECT_EQ(CodeOf(SubmitBytes(kv::Action::kPut, 7000)), KV739_E_OVERLOADED);
   run(2500 * kMillisecond, 0);
   EXPECT_EQ(engine_.pending(), 0u);
+}
+
+// The leader's link carries 100 responses in a second, in order.
+TEST_F(EngineTest, SlowGetsKeepTheirRateUnderTenTimesTheLoad) {
+  std::deque<Sent> at_leader;
+  const auto run = [&](Instant time, int new_gets_each_10_ms) {
+    done_.clear();
+    for (const Instant end = now_ + time; now_ < end;) {
+      for (int n = 0; n < new_gets_each_10_ms; ++n) Submit(label::kGet, "k");
+      for (const Sent& next : Take()) at_leader.push_back(next);
+      Advance(10 * kMillisecond);
+      if (at_leader.empty()) continue;
+      kv::Result result = Ok(at_leader.front());
+      result.found = true;
+      result.value.assign(7000, 'v');
+      Deliver(at_leader.front(), std::move(result));
+      at_leader.pop_front();
+    }
+    return std::ranges::count_if(
+        done_, [](const auto& get) { return get->result.ok(); });
+  };
+  run(10 * kSecond, 10);
+  EXPECT_GE(run(2 * kSecond, 10), 190);
+  EXPECT_LT(at_leader.size(), 100u);
+  run(2500 * kMillisecond, 0);
+  EXPECT_EQ(engine_.pending(), 0u);
+  for (int n = 0; n < 1000; ++n) Submit(label::kGet, "k");
+  EXPECT_THAT(Take(), SizeIs(1000));
 }
 
 class RefusedIdentityTest : public EngineTest,
