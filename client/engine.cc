@@ -314,8 +314,15 @@ void Engine::OnTimer(const OperationPtr& operation) {
     operation->next_step = now_ + Patience(*operation);
     return ArmNext(operation);
   }
-  // It has answered, but others have not; or it is only busy.
-  if ((IsVoting() && !Admits(node)) || IsOnlyQueued(*operation, node)) {
+  const bool busy = IsOnlyBusy(*operation, node);
+  // A copy would lengthen the queue that the request waits in. That of a write
+  // joins its first attempt, and gets the second half of the time.
+  const bool queued =
+      busy && (!operation->request.IsWrite() ||
+               now_ - operation->tried_at <
+                   std::min(kLastTryTimeout, operation->deadline - now_));
+  // Or it has answered, but others have not.
+  if (queued || (IsVoting() && !Admits(node))) {
     operation->next_step = now_ + kFirstTryTimeout;
     return ArmNext(operation);
   }
@@ -324,7 +331,7 @@ void Engine::OnTimer(const OperationPtr& operation) {
       absl::StrCat(router_.AddressOf(node),
                    attempt.sent ? " is not responding" : " cannot be reached"));
   if (!attempt.sent) DropAttempt(tag, true);
-  LeaveSilent(operation->group, node);
+  if (!busy) LeaveSilent(operation->group, node);
   if (connected_) {
     operation->try_timeout =
         std::min(operation->try_timeout * 2, kLastTryTimeout);
@@ -332,13 +339,10 @@ void Engine::OnTimer(const OperationPtr& operation) {
   Send(operation);
 }
 
-// A copy would lengthen the queue that the request waits in. But half of its
-// time is kept for another try.
-bool Engine::IsOnlyQueued(const Operation& operation, NodeIndex node) const {
+// The node leads, and answers other requests of the group.
+bool Engine::IsOnlyBusy(const Operation& operation, NodeIndex node) const {
   return NeedsLeader(operation) &&
          router_.HasServed(operation.group, node, now_ - kFirstTryTimeout) &&
-         now_ - operation.tried_at <
-             std::min(kLastTryTimeout, operation.deadline - now_) &&
          !KV739_PLANTED(V5_client_resends_to_a_busy_leader) &&
          !KV739_PLANTED(V6_retries_multiply_the_backlog);
 }
@@ -636,7 +640,14 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     }
     Attempt& attempt = it->second;
     bytes += WireSize(*attempt.operation);
-    if (!batch.empty() && bytes > options_.max_batch_bytes) break;
+    // The flag for doubt holds for a whole frame.
+    const uint8_t doubt =
+        InDoubt(*attempt.operation) ? kv::kWritesAreInDoubt : 0;
+    if (!batch.empty() &&
+        (bytes > options_.max_batch_bytes ||
+         doubt != (batch.back().flags & kv::kWritesAreInDoubt))) {
+      break;
+    }
     queue.tags.pop_front();
     --queue.alive;
     attempt.sent = true;
@@ -652,12 +663,13 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
     out.operation = attempt.operation;
     out.identity = attempt.identity;
     out.deadline = deadline;
+    out.flags = doubt;
     out.settles = settles && !KV739_PLANTED(Y6_batch_in_doubt_runs_again);
     if (attempt.operation->IsCallersSession()) {
       out.floor = attempt.operation->request.floor;
     } else if (attempt.identity.session != 0) {
       out.floor = attempt.floor = FloorOf(attempt.identity);
-      out.overloaded = attempt.operation->overloaded;
+      if (attempt.operation->overloaded) out.flags |= kv::kSenderIsOverloaded;
     }
   }
   return batch;

@@ -103,7 +103,7 @@ struct Outgoing {
   Instant deadline = kNever;
   // A Redis batch may be running or done, so its value must be left out.
   bool settles = false;
-  bool overloaded = false;  // its session rejects writes
+  uint8_t flags = 0;  // kv::kSenderIsOverloaded and kv::kWritesAreInDoubt
 };
 
 // A sentence for the program's log; `level` as of lib739kv.h.
@@ -257,7 +257,7 @@ class Engine {
   using GetQueueKey = std::pair<raft::GroupId, /*stale=*/bool>;
   struct GetQueue {
     kv::Pacer pacer{
-        {.target = kSlowGet, .first_window = 1 << 20, .least_writes = 2}};
+        {.target = kSlowGet, .first_window = 128 << 10, .least_writes = 2}};
     std::list<OperationPtr> waiting;
     uint32_t value_bytes = 0;  // the mean of recent results
   };
@@ -298,7 +298,7 @@ class Engine {
   // How long a try may stay without an answer.
   Instant Patience(const Operation& operation) const;
   void OnTimer(const OperationPtr& operation);
-  bool IsOnlyQueued(const Operation& operation, NodeIndex node) const;
+  bool IsOnlyBusy(const Operation& operation, NodeIndex node) const;
   void Probe(const OperationPtr& batch);
   void LeaveSilent(raft::GroupId group, NodeIndex node);
 

@@ -58,7 +58,7 @@ void Engine::EndGet(Operation& get, bool was_queued) {
   if (get.result.ok()) {
     queue.value_bytes = (7 * queue.value_bytes + get.result.data_bytes()) / 8;
     queue.pacer.Drained(get.share);
-    queue.pacer.Measure(get.share, get.ahead, now_ - get.paced_at, now_,
+    queue.pacer.Measure(get.share, get.pacer_mark, now_,
                         /*retried=*/get.tried_at != get.paced_at);
   }
   if (!queue.waiting.empty()) return PumpGets(key);
@@ -77,10 +77,10 @@ void Engine::PumpGets(GetQueueKey key) {
     if (FinishIfAboutToExpire(get, &queue.pacer)) continue;
     queue.waiting.pop_front();
     queue.pacer.Leave(get->share);
-    queue.pacer.Start(get->share);
+    queue.pacer.Start(get->share, now_);
     get->phase = Phase::kNew;
     get->paced_at = now_;
-    get->ahead = queue.pacer.in_flight().total();
+    get->pacer_mark = queue.pacer.Begin();
     Send(get);
   }
 }

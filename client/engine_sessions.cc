@@ -68,9 +68,9 @@ void Engine::Identify(const OperationPtr& write, Session* session) {
   write->identity = {write->group, session->tracker.session(),
                      session->tracker.Begin(LargeBytesOf(*write, write->share)),
                      write->session_key().of_batches};
-  session->pacer.Start(write->share);
+  session->pacer.Start(write->share, now_);
   write->paced_at = now_;
-  write->ahead = session->pacer.in_flight().total();
+  write->pacer_mark = session->pacer.Begin();
   write->overloaded = session->pacer.overloaded();
 }
 
@@ -82,7 +82,7 @@ void Engine::Measure(const Operation& write) {
   if (write.result.ok() || (write.last_subcode == kv::Subcode::kBacklog &&
                             latency > pacer.target())) {
     pacer.Measure(
-        write.share, write.ahead, latency, now_,
+        write.share, write.pacer_mark, now_,
         /*retried=*/write.tried_at != write.paced_at || !write.result.ok());
   }
 }
@@ -116,11 +116,13 @@ bool Engine::WaitsForWindow(const Operation& operation) {
 
 void Engine::RejectForBacklog(const OperationPtr& operation) {
   operation->last_subcode = kv::Subcode::kBacklog;
-  FinishFailed(
-      operation, kv::Code::kOverloaded,
-      absl::StrCat("group ", operation->group.value(),
-                   " serves fewer calls than this client makes, so this one "
-                   "would wait too long; retry later, or reduce the load"));
+  // A server's rejections share the link that may be the limit.
+  FinishFailed(operation, kv::Code::kOverloaded,
+               absl::StrCat("group ", operation->group.value(),
+                            options_.inside_server
+                                ? " is overloaded; retry later"
+                                : " serves fewer calls than this client makes; "
+                                  "retry later, or reduce the load"));
 }
 
 // An operation that has spent nearly all of its time waiting would most likely

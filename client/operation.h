@@ -146,11 +146,10 @@ class Operation {
   raft::GroupId group;                     // that the current try goes to
   WriteIdentity identity;                  // of a write
   std::optional<raft::GroupId> get_queue;  // of a paced get
-  // Of a paced operation: its part of the window, when it entered that, and the
-  // cost in flight then.
+  // Of a paced operation: its part of the window, and when it entered that.
   kv::Pacer::Share share;
   Instant paced_at = 0;
-  uint64_t ahead = 0;
+  kv::Pacer::Mark pacer_mark;
   bool overloaded = false;  // its session was rejecting writes then
   Instant tried_at = 0;     // of the current try
   // Attempts that are out: sent or queued to be sent.

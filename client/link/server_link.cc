@@ -208,11 +208,13 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
       connection->Need();
       connection->OnSent(batch);
     }
+    uint8_t flags = 0;
+    for (const Outgoing& out : batch) flags |= out.flags;
     sent =
         Send(connection,
              EncodeOperations(batch, Now(), connection->writer.payload()->own(),
                               connection->server_level),
-             std::ranges::any_of(batch, &Outgoing::overloaded));
+             flags);
   }
   if (!sent) return false;  // SendRest() continues
   const std::lock_guard lock(mutex_);
@@ -220,9 +222,8 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
   return std::exchange(connection->more, false) || took_any;
 }
 
-bool ServerLink::Send(Connection* connection, FrameType type, bool overloaded) {
-  switch (
-      connection->writer.Send(&connection->stream, type, overloaded ? 1 : 0)) {
+bool ServerLink::Send(Connection* connection, FrameType type, uint8_t flags) {
+  switch (connection->writer.Send(&connection->stream, type, flags)) {
     case FrameWriter::Sent::kAll:
       return true;
     case FrameWriter::Sent::kBroken:

@@ -105,7 +105,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   // Sends more of what the socket did not take.
   void SendRest(Connection* connection);
   // False when the socket has not taken all.
-  bool Send(Connection* connection, FrameType type, bool overloaded = false);
+  bool Send(Connection* connection, FrameType type, uint8_t flags = 0);
 
   // Closes the connection, which the caller holds. `failure` counts only
   // between the TCP connection and the hello; otherwise the state implies it.

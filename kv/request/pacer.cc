@@ -5,26 +5,29 @@
 
 namespace kv739::kv {
 
-void Pacer::Measure(Share share, uint64_t ahead, Micros latency, Micros now,
-                    bool retried) {
+void Pacer::Measure(Share share, Mark mark, Micros now, bool retried) {
+  const uint64_t drained = drained_ - mark.drained;
+  progress_ = now;
   // What drained before an outage says nothing about the rate after it.
   if (!Drains(now)) CountFrom(now);
-  latency_ = std::max<Micros>(latency, 1);
+  latency_ = std::max<Micros>(now - mark.since, 1);
   drains_until_ = now + std::min(latency_, 2 * kSecond) + target();
   if (now >= current_.since + kSecond) {
-    previous_ = std::exchange(current_, {.since = now});
+    previous_ = std::exchange(current_, {now, drained_});
   }
   if (!retried) {
-    const bool little = ahead < kLeastWindow + kLargeValueBytes;
-    base_ = std::min(latency_, little ? kLongestBase : base_);
-    if (ahead < kLeastWindow + share.cost) base_at_ = now;
+    // The path has become slower if even the smallest window misses the target.
+    const bool slower = drained < kLeastWindow + kLargeValueBytes &&
+                        (base_ == 0 || latency_ > target());
+    base_ = std::min(latency_, slower ? kLongestBase : base_);
+    if (drained < kLeastWindow + share.cost) base_at_ = now;
   }
-  const auto fits = static_cast<uint64_t>(static_cast<double>(ahead) *
+  const auto fits = static_cast<uint64_t>(static_cast<double>(drained) *
                                           static_cast<double>(target()) /
                                           static_cast<double>(latency_));
   // A quick write shows only that the window can be larger. It may have used
   // a burst that the link allows, so the window grows in steps.
-  const uint64_t most = std::max(options_.first_window, 4 * ahead);
+  const uint64_t most = std::max(options_.first_window, 4 * drained);
   window_ =
       latency_ > target() ? fits : std::max(window_, std::min(fits, most));
 }
@@ -39,7 +42,7 @@ bool Pacer::Rejects(Lane lane, Micros left, Micros longest, Micros now) {
   if (!Drains(now) || (elapsed < kSecond && !overloaded_)) return false;
   const double wait = static_cast<double>(waiting_.CostUpTo(lane)) *
                       static_cast<double>(elapsed) /
-                      static_cast<double>(previous_.cost + current_.cost + 1);
+                      static_cast<double>(drained_ - previous_.drained + 1);
   overloaded_ = overloaded_ || wait > 0.8 * static_cast<double>(left);
   return overloaded_ && wait > static_cast<double>(longest);
 }

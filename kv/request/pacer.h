@@ -15,6 +15,10 @@
 
 namespace kv739::kv {
 
+// What a client tells a leader about its writes, in the epoch of their frame.
+inline constexpr uint8_t kSenderIsOverloaded = 1;  // it rejects further ones
+inline constexpr uint8_t kWritesAreInDoubt = 2;
+
 class Pacer {
  public:
   using Micros = int64_t;
@@ -54,6 +58,12 @@ class Pacer {
     std::array<size_t, kUnpaced + 1> writes_{};
   };
 
+  // Where the measurement of a write begins.
+  struct Mark {
+    Micros since = 0;
+    uint64_t drained = 0;
+  };
+
   struct Options {
     Micros target = 0;  // the latency to aim for, if the path itself is quick
     uint64_t first_window = 0;
@@ -61,7 +71,7 @@ class Pacer {
   };
 
   static constexpr uint32_t kCostPerWrite = 256;
-  static constexpr uint64_t kLeastWindow = 32 << 10;
+  static constexpr uint64_t kLeastWindow = 16 << 10;
 
   static Share ShareOf(const Request& write) {
     const auto bytes = static_cast<uint32_t>(write.payload().size());
@@ -95,14 +105,22 @@ class Pacer {
       return true;
     return ahead < window_ && !stalled && !NeedsBase(now);
   }
-  void Start(Share share) { in_flight_.Add(share); }
+  void Start(Share share, Micros now) {
+    if (in_flight_.total() == 0) progress_ = now;
+    in_flight_.Add(share);
+  }
   void End(Share share) { in_flight_.Remove(share); }
-  void Drained(Share share) { current_.cost += share.cost; }  // it succeeded
+  void Drained(Share share) { drained_ += share.cost; }  // it succeeded
+  // For how long writes have been in flight without any result.
+  Micros SilentFor(Micros now) const {
+    return in_flight_.total() == 0 ? 0 : now - progress_;
+  }
 
-  // A write has taken `latency`, and began with the cost `ahead` in flight, its
-  // own included. A write that was retried says nothing about the path.
-  void Measure(Share share, uint64_t ahead, Micros latency, Micros now,
-               bool retried = false);
+  // For a write that has just started. Results come in bursts, so its time
+  // counts from the last one.
+  Mark Begin() const { return {progress_, drained_}; }
+  // The write has ended. One that was retried says nothing about the path.
+  void Measure(Share share, Mark mark, Micros now, bool retried = false);
 
   // What was measured holds no longer.
   void Forget();
@@ -126,13 +144,7 @@ class Pacer {
   static constexpr Micros kLongestBase = kSecond;
   static constexpr Micros kBaseLifetime = 10 * kSecond;
 
-  // The cost that has drained since a time at which writes were waiting.
-  struct Drain {
-    Micros since = 0;
-    uint64_t cost = 0;
-  };
-
-  void CountFrom(Micros now) { previous_ = current_ = {.since = now}; }
+  void CountFrom(Micros now) { previous_ = current_ = {now, drained_}; }
   // A full window hides that the path has become quicker, so it is drained.
   bool NeedsBase(Micros now) const {
     return 4 * base_ > options_.target && now > base_at_ + kBaseLifetime &&
@@ -143,8 +155,12 @@ class Pacer {
   Load in_flight_;
   Load waiting_;
   uint64_t window_;
-  Drain previous_;  // for about a second, until the current one began
-  Drain current_;
+  uint64_t drained_ = 0;
+  Micros progress_ = 0;
+  // The rate at which the queue drains is measured from the first of these,
+  // which is one to two seconds ago.
+  Mark previous_;
+  Mark current_;
   Micros latency_ = 0;
   Micros drains_until_ = 0;
   Micros base_ = 0;  // the latency of a write that has little ahead of it

@@ -44,6 +44,7 @@ struct Operation : kv::Request {
   bool adds_data = false;  // so a full disk rejects it
   // Its client rejects writes, because too many wait for this server.
   bool sender_is_overloaded = false;
+  bool in_doubt = false;  // an earlier attempt has had no response
   // Of transactions and of the entries that replica tasks request.
   bool sets_expiry = false;
   bool joins_hashes = false;      // kv::Command::joins_hashes, only of IsOwn()
@@ -69,6 +70,10 @@ struct Operation : kv::Request {
   }
   void Enter(Phase phase, uint64_t now_nanos) {
     timeline.Enter(phase, Elapsed(now_nanos));
+  }
+  void SetSenderFlags(uint64_t flags) {
+    sender_is_overloaded = (flags & kv::kSenderIsOverloaded) != 0;
+    in_doubt = (flags & kv::kWritesAreInDoubt) != 0;
   }
   // A replica task made it, and gets its result (OwnRequests).
   bool IsOwn() const {

@@ -223,9 +223,10 @@ Ailment ServerHealth::AilmentOf(raft::NodeId peer) const {
   Ailment seen = obstacles_.contains(peer) ? Ailment::kRecent : Ailment::kNone;
   if (KV739_PLANTED(I6_one_witness_deposes))
     return seen == Ailment::kRecent ? Ailment::kUnreachable : seen;
-  if ((targets_.contains(peer) && targets_.at(peer).failures > 0) ||
-      !link_.MayBeFaster(peer))
-    seen = Ailment::kCutOff;
+  // A probe that fails on this server's own full link says nothing.
+  const bool fails = targets_.contains(peer) &&
+                     targets_.at(peer).failures > 0 && !link_.is_full();
+  if (fails || !link_.MayBeFaster(peer)) seen = Ailment::kCutOff;
   if (!reports_.contains(peer)) return seen;
   return std::max(seen, reports_.at(peer).ailment);
 }

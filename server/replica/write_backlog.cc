@@ -13,6 +13,8 @@ namespace {
 using Lane = kv::Pacer::Lane;
 
 constexpr uint64_t kLongestBacklogNanos = 10'000'000'000;
+// A burst of small writes holds up those of all other clients.
+constexpr uint64_t kLongestSmallBacklogNanos = 3'000'000'000;
 // A queue that has proved too long is kept to this. It is more than the
 // client's target, so a client that paces its writes meets no rejection.
 constexpr uint64_t kStandingBacklogNanos = 600'000'000;
@@ -31,10 +33,23 @@ uint64_t NanosOf(kv::Pacer::Micros micros) {
   return 1000 * static_cast<uint64_t>(micros);
 }
 
-uint64_t NanosLeft(const Operation& write, uint64_t since, const Turn& turn) {
-  const uint64_t end =
-      std::min(write.deadline_nanos, since + kLongestBacklogNanos);
-  return end - std::min(end, turn.now_nanos);
+uint64_t NanosLeft(const Operation& write, const Turn& turn) {
+  return write.deadline_nanos - std::min(write.deadline_nanos, turn.now_nanos);
+}
+
+uint64_t LongestWait(Lane lane) {
+  return lane == Lane::kSmall ? kLongestSmallBacklogNanos
+                              : kLongestBacklogNanos;
+}
+
+// Only its result ends the doubt about an earlier attempt, so a retry goes
+// first.
+kv::Pacer::Share ShareAtLeader(const Operation& write) {
+  kv::Pacer::Share share = kv::Pacer::ShareOf(write);
+  if (write.in_doubt && share.lane == Lane::kSmall) {
+    share.lane = Lane::kUrgent;
+  }
+  return share;
 }
 
 }  // namespace
@@ -50,10 +65,10 @@ void WriteBacklog::Count(const Operation& write, const Turn& turn) {
 
 bool WriteBacklog::RejectIfFull(Operation& write, Turn& turn) {
   if (empty()) return false;
-  const Lane lane = kv::Pacer::ShareOf(write).lane;
+  const Lane lane = ShareAtLeader(write).lane;
   if (lanes_[lane].empty()) return false;
   const HostOptions& options = replica_.options;
-  const uint64_t left = NanosLeft(write, turn.now_nanos, turn);
+  const uint64_t left = std::min(NanosLeft(write, turn), LongestWait(lane));
   if (lanes_[lane].size() >= options.max_pending_proposals ||
       pacer_.waiting().cost(lane) >= options.raft.max_uncommitted_bytes ||
       turn.now_nanos - lanes_[lane].front().since_nanos > left) {
@@ -69,7 +84,7 @@ bool WriteBacklog::RejectIfFull(Operation& write, Turn& turn) {
 }
 
 bool WriteBacklog::Hold(Operation* write, Turn& turn) {
-  const Share share = write->share = kv::Pacer::ShareOf(*write);
+  const Share share = write->share = ShareAtLeader(*write);
   // A large write lets the small ones of its turn go first.
   if (share.lane != Lane::kLarge && lanes_[share.lane].empty() &&
       HasRoom(share.lane, turn)) {
@@ -121,7 +136,8 @@ bool WriteBacklog::HasRoom(Lane lane, const Turn& turn) const {
 bool WriteBacklog::HasRunOutOfTime(const Waiting& waiting,
                                    const Turn& turn) const {
   const uint64_t waited = turn.now_nanos - waiting.since_nanos;
-  const uint64_t left = NanosLeft(waiting.write, waiting.since_nanos, turn);
+  const uint64_t left = NanosLeft(waiting.write, turn);
+  if (waited >= LongestWait(waiting.write.share.lane)) return true;
   // Otherwise one slow commit could reject all later writes unmeasured.
   if (waited == 0) return left == 0;
   return left <= waited / 16 + 2 * NanosOf(pacer_.latency());
@@ -142,8 +158,7 @@ void WriteBacklog::Reject(Operation& write, Turn& turn) {
 // ---- in flight ----
 
 void WriteBacklog::Start(Share share, const Turn& turn) {
-  if (pacer_.in_flight().total() == 0) progress_nanos_ = turn.now_nanos;
-  pacer_.Start(share);
+  pacer_.Start(share, MicrosOf(turn.now_nanos));
   if (share.lane == Lane::kLarge) large_.Started(share.cost);
 }
 
@@ -157,11 +172,9 @@ void WriteBacklog::End(Share share) {
   }
 }
 
-void WriteBacklog::Measure(Share share, uint64_t ahead, uint64_t proposed_nanos,
+void WriteBacklog::Measure(Share share, kv::Pacer::Mark mark,
                            const Timeline& timeline, const Turn& turn) {
-  progress_nanos_ = turn.now_nanos;
-  pacer_.Measure(share, ahead, MicrosOf(turn.now_nanos - proposed_nanos),
-                 MicrosOf(turn.now_nanos));
+  pacer_.Measure(share, mark, MicrosOf(turn.now_nanos));
   if (empty() && share.lane != Lane::kLarge) return;
   const Timeline::Micros phases = timeline.Until(0);
   const uint32_t replication = phases[static_cast<size_t>(Phase::kReplication)];
@@ -196,7 +209,7 @@ uint64_t WriteBacklog::LargeWindow(const Turn& turn) const {
 }
 
 uint64_t WriteBacklog::SilentNanos(const Turn& turn) const {
-  return pacer_.in_flight().total() == 0 ? 0 : turn.now_nanos - progress_nanos_;
+  return NanosOf(pacer_.SilentFor(MicrosOf(turn.now_nanos)));
 }
 
 uint64_t WriteBacklog::CommitNanos(const Turn& turn) const {

@@ -45,10 +45,10 @@ class WriteBacklog {
     pacer_.Drained(share);
     replica_.loop->committed_cost += share.cost;
   }
-  // The last write of a proposal was applied. `ahead` is the cost that was
-  // proposed and unanswered at `proposed_nanos`.
-  void Measure(Share share, uint64_t ahead, uint64_t proposed_nanos,
-               const Timeline& timeline, const Turn& turn);
+  kv::Pacer::Mark Begin() const { return pacer_.Begin(); }
+  // The last write of a proposal was committed and applied.
+  void Measure(Share share, kv::Pacer::Mark mark, const Timeline& timeline,
+               const Turn& turn);
   void OnDeposed();
 
   bool empty() const { return pacer_.waiting().total() == 0; }
@@ -77,7 +77,6 @@ class WriteBacklog {
   bool HasRunOutOfTime(const Waiting& waiting, const Turn& turn) const;
   void Reject(Operation& write, Turn& turn);
   void NoteLongWait(const Turn& turn);
-  // For how long writes have been in flight without any result.
   uint64_t SilentNanos(const Turn& turn) const;
   // How long a commit takes now, at least.
   uint64_t CommitNanos(const Turn& turn) const;
@@ -89,7 +88,6 @@ class WriteBacklog {
   kv::Pacer pacer_{kPacing};
   LargeWrites large_;
   std::array<std::deque<Waiting>, kv::Pacer::kLanes.size()> lanes_;
-  uint64_t progress_nanos_ = 0;
   uint64_t arrived_ = 0;
   std::deque<uint64_t> large_numbers_;  // arrived_ at each unfinished large one
 

@@ -289,7 +289,6 @@ void WriteQueue::Propose(Turn& turn) {
     operation.Enter(wait_, wait_since_nanos_);
     operation.Enter(Phase::kDisk, turn.now_nanos);
     backlog_.Start(operation.share, turn);
-    in_flight_cost_ += operation.share.cost;
     if (!operation.IsOwn()) {
       replica_.loop->written_keys += operation.weight;
       replica_.loop->written_bytes += operation.payload().size();
@@ -303,8 +302,7 @@ void WriteQueue::Propose(Turn& turn) {
         static_cast<uint32_t>(operation.payload().size()), operation.timeline});
     ++at.index;
   }
-  in_flight_.back().proposed_nanos = turn.now_nanos;
-  in_flight_.back().ahead = in_flight_cost_;
+  in_flight_.back().mark = backlog_.Begin();
   if (requested_.empty()) NoteWait(Phase::kQueue, turn.now_nanos);
   gathered_.Proposed(writes.size(), turn.now_nanos);
 }

@@ -145,10 +145,7 @@ class WriteQueue {
     std::string key;
     uint32_t value_bytes;
     Timeline timeline;
-    // Only of the last write of a proposal: its time, and the cost that was
-    // proposed and unanswered then.
-    uint64_t proposed_nanos = 0;
-    uint64_t ahead = 0;
+    std::optional<kv::Pacer::Mark> mark;  // of the last write of a proposal
   };
 
   // Whether commands name their caller, and sessions get random numbers.
@@ -202,7 +199,6 @@ class WriteQueue {
   OldValues old_values_;
   SessionNumbers session_numbers_;
   std::deque<InFlight> in_flight_;  // by index
-  uint64_t in_flight_cost_ = 0;
 
   // For the log of slow requests.
   Phase wait_ = Phase::kQueue;

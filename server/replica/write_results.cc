@@ -125,7 +125,6 @@ void JoinHashesOfWrite(const kv::StateReader& machine, const raft::Entry& entry,
 Operation WriteQueue::TakeInFlight() {
   InFlight pending = std::move(in_flight_.front());
   in_flight_.pop_front();
-  in_flight_cost_ -= pending.share.cost;
   if (!KV739_PLANTED(V1_large_window_never_reopens) ||
       pending.share.lane != kv::Pacer::kLarge) {
     backlog_.End(pending.share);
@@ -171,11 +170,10 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
   }
   const raft::LogPosition proposed = in_flight_.front().position;
   const bool extended = in_flight_.front().extended;
-  if (const InFlight& last = in_flight_.front(); last.ahead != 0) {
-    backlog_.Measure(last.share, last.ahead, last.proposed_nanos, last.timeline,
-                     turn);
-  }
   backlog_.Committed(in_flight_.front().share);
+  if (const InFlight& last = in_flight_.front(); last.mark) {
+    backlog_.Measure(last.share, *last.mark, last.timeline, turn);
+  }
   Operation operation = TakeInFlight();
   if (proposed != raft::LogPosition{entry.term, entry.index}) {
     // Replaced by another leader's entry: it has not and will not happen.

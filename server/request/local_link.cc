@@ -82,7 +82,7 @@ class LocalConnection final
       operation.floor = out.floor;
       operation.session_caller = server_.session_caller(*out.operation);
       operation.start_nanos = now;
-      operation.sender_is_overloaded = out.overloaded;
+      operation.SetSenderFlags(out.flags);
       if (out.deadline == client::kNever) continue;
       const client::Instant left = out.deadline - client_now;
       operation.deadline_nanos = now + std::max<client::Instant>(left, 0) *

@@ -528,6 +528,7 @@ void SimClient::SendTo(client::NodeIndex node) {
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;
       operation.floor = out.floor;
+      operation.SetSenderFlags(out.flags);
       if (out.settles) operation.value.clear();
       for (const auto& [number, call] : foreign_) {
         if (call != out.operation) continue;

@@ -257,7 +257,7 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
     operation.tag = attempt.tag;
     operation.sink = self;
     operation.start_nanos = now;
-    operation.sender_is_overloaded = frame.map_epoch != 0;
+    operation.SetSenderFlags(frame.map_epoch);
     if (attempt.timeout_ms != 0 && !KV739_PLANTED(A3_native_timeout_dropped)) {
       operation.deadline_nanos = now + uint64_t{attempt.timeout_ms} * 1'000'000;
     }

@@ -588,7 +588,7 @@ TEST_F(EngineTest, AForgottenSessionIsReplacedForAWriteWithoutDoubt) {
 
 TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
   std::vector<std::shared_ptr<Operation>> puts;
-  for (int i = 0; i < 11; ++i) {
+  for (int i = -2; i < 11; ++i) {
     kv::Request request;
     label::Set(&request, label::kPut);
     request.key = "k";
@@ -602,23 +602,22 @@ TEST_F(EngineTest, LargeWritesWaitForTheWindowAndSmallOnesOvertakeThem) {
   const std::vector<Sent> first = Take();
   ASSERT_THAT(first, SizeIs(2));
   engine_.OnConnected(first[0].node);
-  // A quick response opens the window as far as the session allows.
   const auto small = Put();
-  const Sent quick = TakeOne();
-  EXPECT_EQ(quick.out.operation, small);
-  Deliver(quick, Ok(quick));
-  std::vector<Sent> sent = Take();
-  sent.insert(sent.begin(), first.begin(), first.end());
+  EXPECT_EQ(TakeOne().out.operation, small);
+  // Quick responses open the window as far as the session allows.
+  for (const Sent& one : first) Deliver(one, Ok(one));
+  puts.erase(puts.begin(), puts.begin() + 2);
+  const std::vector<Sent> sent = Take();
   ASSERT_THAT(sent, SizeIs(8));
   Deliver(sent[3], Ok(sent[3]));
   EXPECT_EQ(TakeOne().out.operation, puts[8]);
 
   Advance(kSecond / 2 + 50 * kMillisecond);
   EXPECT_EQ(CodeOf(puts[9]), KV739_E_TIMEOUT);
-  EXPECT_THAT(puts[9]->result.message, HasSubstr("behind earlier writes"));
+  EXPECT_THAT(puts[9]->result.message, HasSubstr("behind earlier calls"));
 
   // With 20 ms left it is not sent any more.
-  Deliver(sent[4], Ok(sent[4]));
+  for (size_t i = 4; i < sent.size(); ++i) Deliver(sent[i], Ok(sent[i]));
   EXPECT_THAT(Take(), IsEmpty());
   EXPECT_EQ(CodeOf(puts[10]), KV739_E_TIMEOUT);
 }
@@ -634,7 +633,9 @@ TEST_F(EngineTest, AWriteIsNotSentAgainWhileItsLeaderAnswersOthers) {
   }
   // Half of its time is kept for another try.
   Advance(kSecond + 100 * kMillisecond);
-  EXPECT_EQ(TakeOne().out.operation, put);
+  const Sent copy = TakeOne();
+  EXPECT_EQ(copy.out.operation, put);
+  EXPECT_EQ(copy.out.flags, kv::kWritesAreInDoubt);
 }
 
 kv::Result BacklogIsFull(const Sent& sent) {
@@ -866,7 +867,7 @@ TEST_F(EngineTest, TooManyAreRefused) {
 }
 
 TEST_F(EngineTest, MessagesAreBoundedByBytes) {
-  for (int i = 0; i < 4; ++i) {
+  for (int i = 0; i < 2; ++i) {
     kv::Request request{{kv::Action::kAppend, "k", std::string(600'000, 'v')}};
     auto operation = std::make_shared<Operation>(std::move(request));
     operation->deadline = now_ + kSecond;
@@ -882,7 +883,7 @@ TEST_F(EngineTest, MessagesAreBoundedByBytes) {
     EXPECT_EQ(batch.size(), 1u);
     ++messages;
   }
-  EXPECT_EQ(messages, 4);
+  EXPECT_EQ(messages, 2);
 }
 
 // What is gathered can be sent before the rest of the effects is carried out.

@@ -17,11 +17,15 @@ namespace {
 class OverloadedHost : public ::testing::Test {
  protected:
   static constexpr uint64_t kMilli = 1'000'000;
+  static constexpr uint64_t kOwner = 7;
 
   OverloadedHost() {
+    EXPECT_TRUE(cluster_.Change(kv::RaiseLevel{kv::kFeatureLevel, 0, 77}).ok());
+    cluster_.Tick(20);
     Operation open;
     open.action = kv::Action::kOpenSession;
     open.group = testing::kGroup;
+    open.session_caller.id = kOwner;
     session_ = Of(Submit(std::move(open))).session;
   }
 
@@ -41,6 +45,7 @@ class OverloadedHost : public ::testing::Test {
   }
   Operation InSession(Operation write, kv::Sequence sequence) const {
     write.session = session_;
+    write.session_caller.id = kOwner;
     write.sequence = sequence;
     write.floor = 1;
     return write;
@@ -71,7 +76,7 @@ class OverloadedHost : public ::testing::Test {
 
   testing::HostCluster cluster_{3};
   const int leader_ = cluster_.ElectLeader(testing::kGroup);
-  uint64_t last_tag_ = 1'000'000;
+  uint64_t last_tag_ = 2'000'000;  // above the cluster's own
   kv::SessionId session_ = 0;
 };
 
@@ -95,8 +100,7 @@ TEST_F(OverloadedHost, AnotherKeyOrCallerGetsNoResultOfTheFirstAttempt) {
   StallFollowers(true);
   Operation owners = InSession(testing::Put("k", "v"), 1);
   Operation strangers = owners;
-  owners.session_caller.id = 7;
-  strangers.session_caller.id = 8;
+  strangers.session_caller.id = kOwner + 1;
   Operation other_key = owners;
   other_key.key = "other";
   const uint64_t first = Submit(std::move(owners));
@@ -119,7 +123,7 @@ TEST_F(OverloadedHost, ARetryIsAsUnknownAsItsFirstAttempt) {
 TEST_F(OverloadedHost, WaitingWritesAreRejectedBeforeTheirDeadline) {
   StallFollowers(true);
   Flood(1);
-  Pass(300);
+  Pass(700);
   const uint64_t last = Flood(50, /*timeout_ms=*/2000);
   Pass(1960);
   EXPECT_LT(Stats().pending_proposals, 10);
@@ -136,7 +140,7 @@ TEST_F(OverloadedHost, WaitingWritesAreRejectedBeforeTheirDeadline) {
 TEST_F(OverloadedHost, AWriteThatCannotWaitAsLongAsOthersIsRejectedAtOnce) {
   StallFollowers(true);
   Flood(1);
-  Pass(300);
+  Pass(700);
   const uint64_t patient = Flood(50);
   Pass(1000);
   EXPECT_EQ(Of(Flood(1, /*timeout_ms=*/900)).code, kv::Code::kOverloaded);
@@ -144,11 +148,34 @@ TEST_F(OverloadedHost, AWriteThatCannotWaitAsLongAsOthersIsRejectedAtOnce) {
   EXPECT_FALSE(Of(patient).code == kv::Code::kUnknown);
 }
 
+TEST_F(OverloadedHost, SmallWritesWaitForAtMostThreeSeconds) {
+  StallFollowers(true);
+  Flood(1);
+  Pass(700);
+  const uint64_t last = Flood(50, /*timeout_ms=*/60'000);
+  Pass(2900);
+  EXPECT_FALSE(Has(last));
+  Pass(200);
+  EXPECT_EQ(Of(last).code, kv::Code::kOverloaded);
+}
+
+TEST_F(OverloadedHost, ARetryInDoubtOvertakesTheBacklog) {
+  StallFollowers(true);
+  Flood(1);
+  Pass(700);
+  Flood(50);
+  const uint64_t proposed = Stats().pending_proposals;
+  Operation retry = InSession(testing::Put("k", "v"), 1);
+  retry.SetSenderFlags(kv::kWritesAreInDoubt);
+  Submit(std::move(retry));
+  EXPECT_GT(Stats().pending_proposals, proposed);
+}
+
 TEST_F(OverloadedHost, ARenewalOvertakesTheBacklog) {
   cluster_.Call(testing::Put("lock", "holder"));
   StallFollowers(true);
   Flood(1);
-  Pass(300);
+  Pass(700);
   const uint64_t last = Flood(50);
   const uint64_t proposed = Stats().pending_proposals;
   Operation touch{{{kv::Action::kTouch, "lock"}}};

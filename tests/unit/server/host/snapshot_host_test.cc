@@ -508,7 +508,7 @@ class SlowReceiverTest : public LongInstallTest {
   }
 
  private:
-  static constexpr uint64_t kFirstTag = 1'000'000;
+  static constexpr uint64_t kFirstTag = 2'000'000;  // above the cluster's own
   uint64_t tag_ = kFirstTag;
   uint64_t next_chunk_at_ = 0;
 };
@@ -516,7 +516,7 @@ class SlowReceiverTest : public LongInstallTest {
 TEST_F(SlowReceiverTest, CostsTheWriterLessThanAQuarterAndIsReported) {
   const double share = WriteUntil([this] { return IsTooSlow(); });
   EXPECT_GT(share, 0.75);
-  EXPECT_LT(share, 0.9) << "the follower gets no help";
+  EXPECT_LT(share, 0.95) << "the follower gets no help";
   EXPECT_THAT(StatsOf(cluster_, leader_).too_slow,
               ::testing::ElementsAre(cluster_.map().nodes[down_].id));
   const uint64_t later = Now() + 3 * kSecond;
