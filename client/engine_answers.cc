@@ -314,7 +314,8 @@ bool Engine::BackOff(const OperationPtr& write) {
   constexpr Instant kShortest = 100 * kMillisecond;
   write->backoff =
       std::clamp(now_ - write->paced_at, kShortest, kFirstTryTimeout);
-  return InDoubt(*write) || write->deadline - now_ > write->backoff + kShortest;
+  return InDoubt(*write) ||
+         write->deadline - now_ > write->backoff + kFirstTryTimeout / 2;
 }
 
 // The group does not serve the slot, or the server is not of the group.

@@ -129,11 +129,12 @@ void Engine::RejectForBacklog(const OperationPtr& operation) {
 // end without a response, which for a write means an unknown outcome.
 bool Engine::FinishIfAboutToExpire(const OperationPtr& operation,
                                    kv::Pacer* pacer) {
-  constexpr int kWaitedPerLeft = 16;
+  // During overload, enough others with more time can take its place.
+  const int waited_per_left = pacer->overloaded() ? 4 : 16;
   const Instant waited = now_ - operation->waiting_since;
   if (!pacer->Drains(now_) || waited == 0 ||
       operation->deadline - now_ >=
-          waited / kWaitedPerLeft +
+          waited / waited_per_left +
               std::min(pacer->latency(), pacer->target())) {
     return false;
   }

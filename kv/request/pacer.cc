@@ -8,6 +8,7 @@ namespace kv739::kv {
 void Pacer::Measure(Share share, Mark mark, Micros now, bool retried) {
   const uint64_t drained = drained_ - mark.drained;
   progress_ = now;
+  WatchQueue(now);
   // What drained before an outage says nothing about the rate after it.
   if (!Drains(now)) CountFrom(now);
   latency_ = std::max<Micros>(now - mark.since, 1);
@@ -35,6 +36,23 @@ void Pacer::Measure(Share share, Mark mark, Micros now, bool retried) {
 void Pacer::Forget() {
   window_ = options_.first_window;
   latency_ = base_ = drains_until_ = 0;
+}
+
+void Pacer::Wait(Share share, Micros now) {
+  WatchQueue(now);
+  waiting_.Add(share);
+  waited_at_ = now;
+}
+
+// A flood expires all at once, so a queue that is empty for a moment has not
+// ended the overload.
+void Pacer::WatchQueue(Micros now) {
+  if (waiting_.total() > 0) {
+    waited_at_ = now;
+  } else if (!overloaded_ || now > waited_at_ + kSecond) {
+    overloaded_ = false;
+    CountFrom(now);
+  }
 }
 
 bool Pacer::Rejects(Lane lane, Micros left, Micros longest, Micros now) {

@@ -93,7 +93,8 @@ class Pacer {
   uint64_t window() const { return window_; }
   Micros target() const { return options_.target + 2 * base_; }
   Micros latency() const { return latency_; }  // the last one measured
-  // Whether the queue has been too long for a write since it was last empty.
+  // Whether the queue has been too long for a write, and has not been empty for
+  // a second since.
   bool overloaded() const { return overloaded_; }
   // False during an outage, when a queue says nothing about the load.
   bool Drains(Micros now) const { return now < drains_until_; }
@@ -125,16 +126,9 @@ class Pacer {
   // What was measured holds no longer.
   void Forget();
 
-  void Wait(Share share, Micros now) {
-    if (waiting_.total() == 0) CountFrom(now);
-    waiting_.Add(share);
-  }
-  void Leave(Share share) {
-    waiting_.Remove(share);
-    overloaded_ = overloaded_ && waiting_.total() > 0;
-  }
-  // Call it before a write that has run out of time leaves the queue.
-  void NoteOverload() { overloaded_ = waiting_.total() > 0; }
+  void Wait(Share share, Micros now);
+  void Leave(Share share) { waiting_.Remove(share); }
+  void NoteOverload() { overloaded_ = true; }  // a write has run out of time
   // Whether a new write must be rejected, because it would wait for most of the
   // time that it has `left`, or for more than `longest` during overload.
   bool Rejects(Lane lane, Micros left, Micros longest, Micros now);
@@ -145,6 +139,7 @@ class Pacer {
   static constexpr Micros kBaseLifetime = 10 * kSecond;
 
   void CountFrom(Micros now) { previous_ = current_ = {now, drained_}; }
+  void WatchQueue(Micros now);
   // A full window hides that the path has become quicker, so it is drained.
   bool NeedsBase(Micros now) const {
     return 4 * base_ > options_.target && now > base_at_ + kBaseLifetime &&
@@ -157,6 +152,7 @@ class Pacer {
   uint64_t window_;
   uint64_t drained_ = 0;
   Micros progress_ = 0;
+  Micros waited_at_ = 0;  // when the queue was last seen with a write
   // The rate at which the queue drains is measured from the first of these,
   // which is one to two seconds ago.
   Mark previous_;

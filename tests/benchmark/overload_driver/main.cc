@@ -137,9 +137,6 @@ bool Succeeds(AsyncTarget* target, const Operation& operation) {
   std::future<Result> future = call.promise.get_future();
   Result result;
   if (target->Start(&call, &result)) result = future.get();
-  if (getenv("PROBE_DEBUG"))
-    std::cerr << NowNanos() / 1000000 << " " << operation.write << " "
-              << result.error << std::endl;
   return result.outcome == Outcome::kOk;
 }
 
