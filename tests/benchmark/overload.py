@@ -250,7 +250,7 @@ def parse_options():
     parser.add_argument("--interfaces", nargs="+", choices=INTERFACES, default=INTERFACES)
     parser.add_argument("--multiples", nargs="+", type=positive(float), default=[0.5, 1, 2, 10],
                         metavar="N", help="of the capacity (%(default)s)")
-    add_number("--seconds", float, 4, "seconds in which the writes are counted")
+    add_number("--seconds", float, 8, "seconds in which the writes are counted")
     add_number("--warmup", float, None, "seconds of load before that (2 to 16, by the multiple)")
     add_number("--recovery-seconds", int, 10, "longest wait for normal latency")
     add_number("--capacity-seconds", float, 2.5, "seconds of each closed loop")

@@ -727,6 +727,8 @@ TEST_F(EngineTest, SlowGetsKeepTheirRateUnderTenTimesTheLoad) {
   EXPECT_LT(at_leader.size(), 100u);
   run(2500 * kMillisecond, 0);
   EXPECT_EQ(engine_.pending(), 0u);
+  run(10 * kMillisecond, 1);
+  Take();
   for (int n = 0; n < 1000; ++n) Submit(label::kGet, "k");
   EXPECT_THAT(Take(), SizeIs(1000));
 }
