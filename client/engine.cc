@@ -393,7 +393,11 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
     ReleaseIdentity(operation);
     PumpWaiting(key);
   } else if (operation->request.action == kv::Action::kGet) {
-    EndGet(*operation, /*was_queued=*/phase == Phase::kQueued);
+    if (operation->share.cost != 0) {
+      EndPacedGet(*operation, /*was_queued=*/phase == Phase::kQueued);
+    } else if (now_ - operation->tried_at > kSlowGet) {
+      OnSlowGet(*operation);
+    }
   }
 }
 

@@ -270,7 +270,7 @@ class Engine {
   void BeginWrite(const OperationPtr& operation);
   bool Settle(const OperationPtr& operation);
   bool InDoubt(const Operation& operation) const {
-    return operation.request.IsWrite() && operation.doubt > 0;
+    return operation.doubt > 0 && operation.request.IsWrite();
   }
   void Send(const OperationPtr& operation);
   void Retry(const OperationPtr& operation, bool hop);
@@ -387,7 +387,8 @@ class Engine {
 
   // Slow gets (engine_gets.cc).
   void BeginGet(const OperationPtr& get);
-  void EndGet(Operation& get, bool was_queued);
+  void OnSlowGet(const Operation& get);
+  void EndPacedGet(const Operation& get, bool was_queued);
   void PumpGets(GetQueueKey key);
 
   // Answers (engine_answers.cc).

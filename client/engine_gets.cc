@@ -27,27 +27,27 @@ void Engine::BeginGet(const OperationPtr& get) {
       queue.pacer.Rejects(kv::Pacer::kSmall, left, left / 3, now_)) {
     return RejectForBacklog(get);
   }
-  get->get_queue = get->group;
+  get->identity.group = get->group;
   get->share = {kv::Pacer::kCostPerWrite + queue.value_bytes,
                 kv::Pacer::kSmall};
   get->waiting = queue.waiting.insert(queue.waiting.end(), get);
   queue.pacer.Wait(get->share, now_);
-  get->waiting_since = now_;
+  get->paced_at = now_;
   get->phase = Phase::kQueued;
   ArmNext(get);
   PumpGets(key);
 }
 
-void Engine::EndGet(Operation& get, bool was_queued) {
-  const GetQueueKey key = {get.get_queue.value_or(get.group),
-                           get.request.stale};
-  if (!get.get_queue) {
-    if (get.result.ok() && now_ - get.tried_at > kSlowGet && MayWait(get) &&
-        !KV739_PLANTED(V6_gets_are_never_paced)) {
-      get_queues_[key].value_bytes = get.result.data_bytes();
-    }
-    return;
+void Engine::OnSlowGet(const Operation& get) {
+  if (get.result.ok() && MayWait(get) &&
+      !KV739_PLANTED(V6_gets_are_never_paced)) {
+    get_queues_[{get.group, get.request.stale}].value_bytes =
+        get.result.data_bytes();
   }
+}
+
+void Engine::EndPacedGet(const Operation& get, bool was_queued) {
+  const GetQueueKey key = {get.identity.group, get.request.stale};
   GetQueue& queue = get_queues_.at(key);
   if (was_queued) {
     queue.pacer.Leave(get.share);

@@ -77,8 +77,9 @@ void Engine::Identify(const OperationPtr& write, Session* session) {
 // An outage says nothing about the rate, and neither does a quick rejection.
 void Engine::Measure(const Operation& write) {
   kv::Pacer& pacer = sessions_.at(write.identity.key()).pacer;
-  const Instant latency = now_ - write.paced_at;
   if (write.result.ok()) pacer.Drained(write.share);
+  if (pacer.IsUpToDate(now_)) return;
+  const Instant latency = now_ - write.paced_at;
   if (write.result.ok() || (write.last_subcode == kv::Subcode::kBacklog &&
                             latency > pacer.target())) {
     pacer.Measure(
@@ -91,7 +92,7 @@ void Engine::Wait(const OperationPtr& operation, Session* session) {
   std::list<OperationPtr>& waiting = session->waiting[operation->share.lane];
   operation->waiting = waiting.insert(waiting.end(), operation);
   session->pacer.Wait(operation->share, now_);
-  operation->waiting_since = now_;
+  operation->paced_at = now_;
   operation->phase = Phase::kWaiting;
   operation->next_step = kNever;
   ArmNext(operation);
@@ -131,7 +132,7 @@ bool Engine::FinishIfAboutToExpire(const OperationPtr& operation,
                                    kv::Pacer* pacer) {
   // During overload, enough others with more time can take its place.
   const int waited_per_left = pacer->overloaded() ? 4 : 16;
-  const Instant waited = now_ - operation->waiting_since;
+  const Instant waited = now_ - operation->paced_at;
   if (!pacer->Drains(now_) || waited == 0 ||
       operation->deadline - now_ >=
           waited / waited_per_left +

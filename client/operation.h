@@ -143,15 +143,14 @@ class Operation {
   Instant connect_by = kNever;  // its end while no server was ever connected
   kv::Slot slot = 0;
   kv::SlotFunction function = kv::SlotFunction::kHash;  // that has found it
-  raft::GroupId group;                     // that the current try goes to
-  WriteIdentity identity;                  // of a write
-  std::optional<raft::GroupId> get_queue;  // of a paced get
-  // Of a paced operation: its part of the window, and when it entered that.
+  raft::GroupId group;     // that the current try goes to
+  WriteIdentity identity;  // of a write
+  // Of a paced operation: its part of the window, and when it entered that, or
+  // its queue.
   kv::Pacer::Share share;
   Instant paced_at = 0;
   kv::Pacer::Mark pacer_mark;
-  bool overloaded = false;  // its session was rejecting writes then
-  Instant tried_at = 0;     // of the current try
+  Instant tried_at = 0;  // of the current try
   // Attempts that are out: sent or queued to be sent.
   absl::InlinedVector<uint64_t, 2> attempts;
   // Attempts that were sent and not refused: while there are any, a write
@@ -162,6 +161,7 @@ class Operation {
   bool stray = false;                // is among the engine's strays
   bool tried = false;                // sent before
   bool lacks_wait = false;           // its try has only the time to connect
+  bool overloaded = false;  // its session was rejecting writes at `paced_at`
   bool probes = false;  // a Redis batch: its next retry goes to the same server
   uint32_t free_tries = 0;
   uint32_t free_hops = 0;
@@ -176,7 +176,6 @@ class Operation {
   // Place among those that wait for the session of their group, or in its
   // queue.
   std::list<std::shared_ptr<Operation>>::iterator waiting;
-  Instant waiting_since = 0;
 };
 
 }  // namespace kv739::client

@@ -120,6 +120,10 @@ class Pacer {
   // For a write that has just started. Results come in bursts, so its time
   // counts from the last one.
   Mark Begin() const { return {progress_, drained_}; }
+  // Of results that come together, one is enough while the window has room.
+  bool IsUpToDate(Micros now) const {
+    return progress_ == now && waiting_.total() == 0;
+  }
   // The write has ended. One that was retried says nothing about the path.
   void Measure(Share share, Mark mark, Micros now, bool retried = false);
 

@@ -21,16 +21,31 @@ uint64_t RetryFingerprint(const Operation& write) {
 
 }  // namespace
 
+RetryTable::FirstAttempt& RetryTable::SlotOf(Id id) {
+  constexpr uint64_t kStride = 1265;  // spreads consecutive sessions evenly
+  return slots_[(id.first * kStride + id.second) % kSlots];
+}
+
+RetryTable::FirstAttempt& RetryTable::Find(Id id) {
+  FirstAttempt& slot = SlotOf(id);
+  const bool is_free = slot.id.first == 0;
+  if (slot.id == id ||
+      (is_free && (others_.empty() || !others_.contains(id)))) {
+    return slot;
+  }
+  return others_[id];
+}
+
 bool RetryTable::Join(Operation* write, Turn& turn) {
   if (write->session == 0 || KV739_PLANTED(V5_retry_is_proposed_again) ||
       KV739_PLANTED(V6_retries_multiply_the_backlog)) {
     return false;
   }
   const uint64_t fingerprint = RetryFingerprint(*write);
-  const auto [entry, is_first] =
-      attempts_.try_emplace({write->session, write->sequence});
-  FirstAttempt& first = entry->second;
-  if (is_first) [[likely]] {
+  const Id id = {write->session, write->sequence};
+  FirstAttempt& first = Find(id);
+  if (first.id != id) [[likely]] {
+    first.id = id;
     first.fingerprint = fingerprint;
     first.floor = write->floor;
     first.caller = write->session_caller;
@@ -57,11 +72,12 @@ bool RetryTable::Join(Operation* write, Turn& turn) {
 
 void RetryTable::OnAnswer(const Operation& write, const kv::Result& result,
                           Turn& turn) {
-  const auto entry = attempts_.find({write.session, write.sequence});
-  for (Operation& copy : entry->second.copies) {
+  const Id id = {write.session, write.sequence};
+  FirstAttempt& first = Find(id);
+  for (Operation& copy : first.copies) {
     // A session that is full at one floor may have room at another.
     if (result.code == kv::Code::kSequenceRefused &&
-        copy.floor != entry->second.floor) {
+        copy.floor != first.floor) {
       turn.Reject(copy, kv::Code::kOverloaded, kFirstAttemptRuns);
       continue;
     }
@@ -72,7 +88,10 @@ void RetryTable::OnAnswer(const Operation& write, const kv::Result& result,
     }
     turn.Answer(copy, std::move(own));
   }
-  attempts_.erase(entry);
+  first.id = {};
+  first.body = nullptr;
+  if (!first.copies.empty()) first.copies = std::vector<Operation>();
+  if (&first != &SlotOf(id)) others_.erase(id);
 }
 
 }  // namespace kv739::server

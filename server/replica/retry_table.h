@@ -27,8 +27,11 @@ class RetryTable {
 
  private:
   static constexpr size_t kMaxCopies = 8;
+  static constexpr size_t kSlots = 2048;
 
+  using Id = std::pair<kv::SessionId, kv::Sequence>;
   struct FirstAttempt {
+    Id id;  // session 0: the slot is free
     uint64_t fingerprint = 0;
     kv::Sequence floor = 0;
     kv::SessionCaller caller;
@@ -36,8 +39,14 @@ class RetryTable {
     std::vector<Operation> copies;
   };
 
-  absl::flat_hash_map<std::pair<kv::SessionId, kv::Sequence>, FirstAttempt>
-      attempts_;
+  FirstAttempt& SlotOf(Id id);
+  // If `id` is not registered, a free entry that is to get it.
+  FirstAttempt& Find(Id id);
+
+  // A session's writes take consecutive slots, which costs far less than a hash
+  // map. That has only the writes whose slot was taken.
+  std::vector<FirstAttempt> slots_{kSlots};
+  absl::flat_hash_map<Id, FirstAttempt> others_;
 };
 
 }  // namespace kv739::server

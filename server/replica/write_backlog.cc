@@ -124,9 +124,9 @@ void WriteBacklog::Release(bool all, uint64_t starved_bytes, Turn& turn,
 }
 
 bool WriteBacklog::HasRoom(Lane lane, const Turn& turn) const {
-  return pacer_.HasRoom(
-             lane, MicrosOf(turn.now_nanos),
-             /*stalled=*/SilentNanos(turn) > 2 * NanosOf(pacer_.target())) ||
+  const kv::Pacer::Micros now = MicrosOf(turn.now_nanos);
+  return pacer_.HasRoom(lane, now, /*stalled=*/pacer_.SilentFor(now) >
+                                       2 * pacer_.target()) ||
          KV739_PLANTED(V6_leader_proposes_every_write) ||
          KV739_PLANTED(V6_retries_multiply_the_backlog);
 }

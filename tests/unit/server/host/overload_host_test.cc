@@ -96,6 +96,19 @@ TEST_F(OverloadedHost, ARetryJoinsItsFirstAttempt) {
   EXPECT_EQ(*Of(large_retry).transaction, *Of(large).transaction);
 }
 
+TEST_F(OverloadedHost, RetriesJoinHoweverManyWritesAreInFlight) {
+  constexpr kv::Sequence kWrites = 3000;
+  StallFollowers(true);
+  const raft::Index before = Stats().core.last_index;
+  for (kv::Sequence n = 0; n < 2 * kWrites; ++n) {
+    Submit(InSession(testing::Put("k", "v"), n % kWrites + 1));
+  }
+  StallFollowers(false);
+  Pass(200);
+  EXPECT_EQ(Stats().core.last_index, before + kWrites);
+  EXPECT_EQ(Of(last_tag_).version, Of(last_tag_ - kWrites).version);
+}
+
 TEST_F(OverloadedHost, AnotherKeyOrCallerGetsNoResultOfTheFirstAttempt) {
   StallFollowers(true);
   Operation owners = InSession(testing::Put("k", "v"), 1);
