@@ -69,6 +69,16 @@ if(KV739_CCACHE)
   set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
 endif()
 
+# A package's files keep the dates of its own build, so Ninja does not notice an upgrade. It
+# does notice a changed command, so each compiler command gets a hash of the packages' versions.
+# The compiler cache ignores that variable, and still serves the sources that are not affected.
+execute_process(COMMAND dpkg-query --show *-dev clang* g++* protobuf-compiler*
+  OUTPUT_VARIABLE packages ERROR_QUIET)
+string(MD5 packages "${packages}")
+set(KV739_PACKAGES_LAUNCHER env KV739_PACKAGES=${packages})
+list(PREPEND CMAKE_C_COMPILER_LAUNCHER ${KV739_PACKAGES_LAUNCHER})
+list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER ${KV739_PACKAGES_LAUNCHER})
+
 find_program(KV739_LLD ld.lld)
 if(KV739_LLD)
   add_link_options(-fuse-ld=lld)

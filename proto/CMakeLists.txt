@@ -24,8 +24,8 @@ function(kv739_generate out_sources dir flavour)
     endif()
     add_custom_command(OUTPUT ${generated}
       COMMAND ${CMAKE_COMMAND} -E make_directory ${dir}
-      COMMAND protobuf::protoc -I ${CMAKE_CURRENT_SOURCE_DIR} --cpp_out=${flavour}${dir}
-              ${for_services}
+      COMMAND ${KV739_PACKAGES_LAUNCHER} $<TARGET_FILE:protobuf::protoc>
+              -I ${CMAKE_CURRENT_SOURCE_DIR} --cpp_out=${flavour}${dir} ${for_services}
               ${CMAKE_CURRENT_SOURCE_DIR}/${proto}
       DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${proto} VERBATIM)
     list(APPEND sources ${generated})
