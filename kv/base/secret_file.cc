@@ -11,17 +11,17 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "kv/base/descriptor.h"
+#include "kv/base/text_decoder.h"
 #include "kv/base/text_encoding.h"
 
 namespace kv739::kv {
 namespace {
 
 std::optional<std::string> EncodedKey(absl::string_view file) {
-  std::string text = WithoutByteOrderMark(file);
+  std::string text = DecodeText(file);
   absl::StripAsciiWhitespace(&text);
   if (text.size() == 2 * kCipherKeyBytes) {
     if (std::optional<std::string> key = DecodeHex(text)) return key;
@@ -70,16 +70,6 @@ absl::StatusOr<std::string> ReadSecretFile(const std::string& path) {
     }
   }
   return absl::InvalidArgumentError("it is larger than 1 MiB");
-}
-
-std::string WithoutByteOrderMark(absl::string_view text) {
-  if (!absl::StartsWith(text, "\xff\xfe") &&
-      !absl::StartsWith(text, "\xfe\xff")) {
-    return std::string(absl::StripPrefix(text, "\xef\xbb\xbf"));
-  }
-  std::string narrow(text.substr(2));
-  std::erase(narrow, '\0');
-  return narrow;
 }
 
 absl::StatusOr<EncryptionKey> ReadKeyFile(const std::string& path) {

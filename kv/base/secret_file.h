@@ -5,17 +5,12 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "absl/strings/string_view.h"
 #include "kv/base/cipher.h"
 
 namespace kv739::kv {
 
 // The file may be a pipe. An error has only the reason, without the path.
 absl::StatusOr<std::string> ReadSecretFile(const std::string& path);
-
-// Removes a byte order mark. ASCII in UTF-16, which PowerShell writes, becomes
-// plain ASCII.
-std::string WithoutByteOrderMark(absl::string_view text);
 
 // The file holds 32 bytes: raw, as 64 hex digits or in base64. It may be a
 // pipe. INVALID_ARGUMENT otherwise, also if it cannot be read.

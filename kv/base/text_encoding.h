@@ -1,5 +1,5 @@
-// Hexadecimal digits, the percent-encoding of URLs, and UTF-8. For base64 and
-// for writing hexadecimal digits, use absl/strings/escaping.h.
+// Hexadecimal digits and the percent-encoding of URLs. For base64 and for
+// writing hexadecimal digits, use absl/strings/escaping.h.
 #ifndef KV739_KV_BASE_TEXT_ENCODING_H_
 #define KV739_KV_BASE_TEXT_ENCODING_H_
 
@@ -69,18 +69,6 @@ inline std::string PercentEncode(absl::string_view text, HexCase hex_case,
     encoded.append("%").append(digits);
   }
   return encoded;
-}
-
-// `code` is at most U+10FFFF.
-inline void AppendUtf8(uint32_t code, std::string* out) {
-  if (code < 0x80) return out->push_back(static_cast<char>(code));
-  constexpr uint32_t kLeadBits[] = {0xc0, 0xe0, 0xf0};
-  int following = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  out->push_back(
-      static_cast<char>(kLeadBits[following - 1] | code >> (6 * following)));
-  while (following-- > 0) {
-    out->push_back(static_cast<char>(0x80 | (code >> (6 * following) & 0x3f)));
-  }
 }
 
 }  // namespace kv739

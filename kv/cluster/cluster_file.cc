@@ -131,6 +131,11 @@ class Parser {
                               " bytes; the limit is ", kMaxClusterFileBytes));
     }
     const std::string text = PlainText(bytes);
+    if (text.find('\0') != std::string::npos) {
+      return Bad(absl::StrCat(name_,
+                              ": found a NUL byte; save the file as UTF-8, or "
+                              "as UTF-16 with a byte order mark"));
+    }
     for (absl::string_view line : absl::StrSplit(text, '\n')) {
       ++line_;
       absl::Status status = ParseLine(line);

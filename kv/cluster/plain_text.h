@@ -9,10 +9,10 @@
 namespace kv739::kv {
 
 // The text as plain UTF-8, without a byte order mark and with \n at the end of
-// each line: from UTF-8, UTF-16 and UTF-32 in both orders, with CRLF or CR
-// alone. What only looks like a blank, a quote or a hyphen becomes one, and
-// what cannot be seen goes, so that a column of the result is that of an
-// editor. What is no character stays or becomes U+FFFD; nothing is refused.
+// each line: from all that DecodeText() takes, with CRLF or CR alone. What only
+// looks like a blank, a quote or a hyphen becomes one, and what cannot be seen
+// goes, so that a column of the result is that of an editor. What is no
+// character stays malformed; nothing is refused.
 std::string PlainText(absl::string_view bytes);
 
 }  // namespace kv739::kv

@@ -13,6 +13,7 @@
 #include "absl/strings/strip.h"
 #include "client/backup/storages/storage_names.h"
 #include "kv/base/secret_file.h"
+#include "kv/base/text_decoder.h"
 
 namespace kv739::backup {
 namespace {
@@ -79,8 +80,7 @@ absl::StatusOr<S3Credentials> CredentialsOfFile(const std::string& file,
         absl::StrCat("cannot read the S3 credentials file ", file, ": ",
                      text.status().message()));
   }
-  S3Credentials credentials =
-      ParseProfile(kv::WithoutByteOrderMark(*text), profile);
+  S3Credentials credentials = ParseProfile(kv::DecodeText(*text), profile);
   if (credentials.key_id.empty() || credentials.secret.empty()) {
     return absl::PermissionDeniedError(absl::StrCat(
         "the S3 credentials file ", file,

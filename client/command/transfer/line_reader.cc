@@ -7,14 +7,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
-#include "kv/base/text_encoding.h"
 
 namespace kv739::command::transfer {
 namespace {
 
-constexpr size_t kChunkBytes = 64 << 10;  // even: whole units of UTF-16
-constexpr char kNeverInUtf8 = '\xff';
+constexpr size_t kChunkBytes = 64 << 10;
 
 // Files that are recognized by their first bytes, and rejected.
 struct Signature {
@@ -24,12 +21,11 @@ struct Signature {
 constexpr char kCompressed[] = "the input is compressed; decompress it first";
 constexpr char kSpreadsheet[] =
     "the input is a spreadsheet or an archive; save it as CSV";
-constexpr char kUtf32[] = "the input is UTF-32; save it as UTF-8";
-constexpr Signature kSignatures[] = {
-    {"\x1f\x8b", kCompressed},          {"\x28\xb5\x2f\xfd", kCompressed},
-    {"\xfd\x37zXZ", kCompressed},       {"PK\x03\x04", kSpreadsheet},
-    {"\xd0\xcf\x11\xe0", kSpreadsheet}, {{"\xff\xfe\0\0", 4}, kUtf32},
-    {{"\0\0\xfe\xff", 4}, kUtf32}};
+constexpr Signature kSignatures[] = {{"\x1f\x8b", kCompressed},
+                                     {"\x28\xb5\x2f\xfd", kCompressed},
+                                     {"\xfd\x37zXZ", kCompressed},
+                                     {"PK\x03\x04", kSpreadsheet},
+                                     {"\xd0\xcf\x11\xe0", kSpreadsheet}};
 
 // A chunk at a time, because a long text may have only carriage returns.
 size_t FindLineEnd(absl::string_view text, size_t from) {
@@ -94,55 +90,19 @@ void LineReader::Fill() {
   }
   absl::string_view bytes(chunk_.data(), static_cast<size_t>(in_->gcount()));
   exhausted_ = bytes.size() < kChunkBytes;
+  const bool is_first = bytes_read_ == 0;
   bytes_read_ += bytes.size();
   if (expected_bytes_ && (bytes_read_ > *expected_bytes_ ||
                           (exhausted_ && bytes_read_ < *expected_bytes_))) {
     status_ = absl::DataLossError("the file has changed during the import");
     return;
   }
-  if (encoding_ == Encoding::kUnknown) DetectEncoding(&bytes);
-  if (encoding_ == Encoding::kUtf8) {
-    buffer_.append(bytes.data(), bytes.size());
-  } else {
-    AppendUtf16(bytes);
-  }
-}
-
-void LineReader::DetectEncoding(absl::string_view* first_bytes) {
   for (const Signature& signature : kSignatures) {
-    if (absl::StartsWith(*first_bytes, signature.bytes)) {
+    if (is_first && absl::StartsWith(bytes, signature.bytes)) {
       status_ = absl::InvalidArgumentError(signature.problem);
     }
   }
-  if (absl::ConsumePrefix(first_bytes, "\xff\xfe")) {
-    encoding_ = Encoding::kUtf16Little;
-  } else if (absl::ConsumePrefix(first_bytes, "\xfe\xff")) {
-    encoding_ = Encoding::kUtf16Big;
-  } else {
-    absl::ConsumePrefix(first_bytes, "\xef\xbb\xbf");
-    encoding_ = Encoding::kUtf8;
-  }
-}
-
-void LineReader::AppendUtf16(absl::string_view bytes) {
-  const size_t high = encoding_ == Encoding::kUtf16Big ? 0 : 1;
-  for (; bytes.size() >= 2; bytes.remove_prefix(2)) {
-    const uint32_t unit = uint32_t{static_cast<uint8_t>(bytes[high])} << 8 |
-                          static_cast<uint8_t>(bytes[1 - high]);
-    const uint32_t first = std::exchange(high_surrogate_, 0);
-    const bool is_second = (unit & 0xfc00) == 0xdc00;
-    if (is_second != (first != 0)) buffer_.push_back(kNeverInUtf8);
-    if ((unit & 0xfc00) == 0xd800) {
-      high_surrogate_ = unit;
-    } else if (!is_second) {
-      AppendUtf8(unit, &buffer_);
-    } else if (first != 0) {
-      AppendUtf8(0x10000 + ((first & 0x3ff) << 10 | (unit & 0x3ff)), &buffer_);
-    }
-  }
-  if (exhausted_ && (!bytes.empty() || high_surrogate_ != 0)) {
-    buffer_.push_back(kNeverInUtf8);
-  }
+  decoder_.Append(bytes, exhausted_, &buffer_);
 }
 
 }  // namespace kv739::command::transfer

@@ -1,6 +1,5 @@
 // Splits a stream into lines, in bounded memory. Accepts LF, CRLF and CR as
-// line ends, drops a byte order mark, and converts UTF-16 that has one to
-// UTF-8. Malformed UTF-16 becomes malformed UTF-8, which callers reject.
+// line ends, and decodes the text as kv::TextDecoder does.
 #ifndef KV739_CLIENT_COMMAND_TRANSFER_LINE_READER_H_
 #define KV739_CLIENT_COMMAND_TRANSFER_LINE_READER_H_
 
@@ -12,6 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "kv/base/text_decoder.h"
 
 namespace kv739::command::transfer {
 
@@ -47,23 +47,18 @@ class LineReader {
   const absl::Status& status() const { return status_; }
 
  private:
-  enum class Encoding { kUnknown, kUtf8, kUtf16Little, kUtf16Big };
-
   bool ReadLine();
   // Appends to the buffer, and drops the lines that were consumed.
   void Fill();
-  void DetectEncoding(absl::string_view* first_bytes);
-  void AppendUtf16(absl::string_view bytes);
 
   std::istream* const in_;
   const std::optional<uint64_t> expected_bytes_;
   uint64_t bytes_read_ = 0;
   absl::Status status_;
-  Encoding encoding_ = Encoding::kUnknown;
-  uint32_t high_surrogate_ = 0;  // waits for the second half of its pair
-  std::string chunk_;            // as read
-  std::string buffer_;           // UTF-8
-  size_t consumed_ = 0;          // of the buffer
+  kv::TextDecoder decoder_;
+  std::string chunk_;    // as read
+  std::string buffer_;   // UTF-8
+  size_t consumed_ = 0;  // of the buffer
   bool exhausted_ = false;
 
   absl::string_view text_;

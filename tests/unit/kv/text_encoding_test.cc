@@ -5,6 +5,8 @@
 #include <optional>
 #include <string>
 
+#include "kv/base/text_decoder.h"
+
 namespace kv739 {
 namespace {
 
@@ -39,13 +41,21 @@ TEST(TextEncoding, APercentSignWithoutDigitsStays) {
   EXPECT_EQ(decoded, "%A%4g%4%");
 }
 
-TEST(TextEncoding, Utf8HasOneToFourBytes) {
-  std::string text;
-  for (const uint32_t code : {0x7f, 0x80, 0x7ff, 0x800, 0xffff, 0x10000}) {
-    AppendUtf8(code, &text);
+TEST(TextEncoding, ACharacterMayContinueInTheNextBytes) {
+  const std::string bytes = *DecodeHex("fffe6100e9003dd800deac20");
+  for (size_t first = 4; first <= bytes.size(); ++first) {
+    kv::TextDecoder decoder;
+    std::string text;
+    decoder.Append(bytes.substr(0, first), /*is_last=*/false, &text);
+    decoder.Append(bytes.substr(first), /*is_last=*/true, &text);
+    EXPECT_EQ(text, "aé😀€") << first;
   }
-  EXPECT_EQ(text,
-            "\x7f\xc2\x80\xdf\xbf\xe0\xa0\x80\xef\xbf\xbf\xf0\x90\x80\x80");
+}
+
+TEST(TextEncoding, MalformedUtf16BecomesMalformedUtf8) {
+  EXPECT_EQ(kv::DecodeText(*DecodeHex("feffdc00007ad800007a")), "\xffz\xffz");
+  EXPECT_EQ(kv::DecodeText(*DecodeHex("feff007ad800")), "z\xff");
+  EXPECT_EQ(kv::DecodeText(*DecodeHex("feff007a00")), "z\xff");
 }
 
 }  // namespace

@@ -137,8 +137,8 @@ INSTANTIATE_TEST_SUITE_P(
         BadCase{"\xc3\xa9:1",
                 "f:1:1: host \"\\xc3\\xa9\" is not a host name or an IPv4 "
                 "address"},
-        BadCase{Bytes("a\0:1", 4),
-                "f:1:1: host \"a\\x00\" is not a host name or an IPv4 address"},
+        BadCase{"a\x01:1",
+                "f:1:1: host \"a\\x01\" is not a host name or an IPv4 address"},
         BadCase{std::string(254, 'a') + ":1",
                 "f:1:1: host of 254 bytes; the limit is 253"},
         BadCase{"a:1\nb:1\na:1\n",
@@ -257,8 +257,6 @@ TEST(ClusterFile, IsReadAsPeopleSaveIt) {
       {"CR alone", absl::StrReplaceAll(plain, {{"\n", "\r"}})},
       {"UTF-16LE", "\xff\xfe" + Wide(plain, 2, false)},
       {"UTF-16BE", "\xfe\xff" + Wide(plain, 2, true)},
-      {"UTF-16LE without a mark", Wide(plain, 2, false)},
-      {"UTF-16BE without a mark", Wide(plain, 2, true)},
       {"UTF-32LE", Bytes("\xff\xfe\0\0", 4) + Wide(plain, 4, false)},
       {"UTF-32BE", Bytes("\0\0\xfe\xff", 4) + Wide(plain, 4, true)},
       {"non-breaking blanks", absl::StrReplaceAll(plain, {{" ", "\u00a0"}})},
@@ -289,6 +287,12 @@ TEST(ClusterFile, IsReadAsPeopleSaveIt) {
     EXPECT_EQ(file->servers[2].address.ToString(), "c:1");
     EXPECT_EQ(file->servers[2].http_port, 8);
   }
+}
+
+TEST(ClusterFile, Utf16NeedsItsByteOrderMark) {
+  EXPECT_EQ(ParseClusterFile(Wide(kThree, 2, false), "f").status().message(),
+            "f: found a NUL byte; save the file as UTF-8, or as UTF-16 with a "
+            "byte order mark");
 }
 
 TEST(ClusterFile, ErrorsNameThePlaceThatAnEditorShows) {
