@@ -20,7 +20,7 @@ target_link_libraries(kv739_collection PUBLIC kv739_common absl::node_hash_map)
 # Escaping and UTF-8 checks, which run for each key; sizes and durations.
 kv739_library(kv739_text text/text.cc text/units.cc)
 kv739_unity(kv739_text)
-target_link_libraries(kv739_text PUBLIC absl::strings absl::str_format absl::time)
+target_link_libraries(kv739_text PUBLIC absl::strings absl::str_format absl::time PRIVATE Boost::headers)
 
 # The JSON of operations, transactions and events.
 file(GLOB json_sources CONFIGURE_DEPENDS text/*json*.cc)

@@ -48,7 +48,7 @@ target_link_libraries(kv739_server PUBLIC kv739_kv kv739_text kv739_wal kv739_ht
   kv739_client_full
   absl::any_invocable absl::btree absl::flat_hash_set absl::random_random absl::synchronization
   absl::time gRPC::grpc++ PkgConfig::PROMETHEUS
-  yaml-cpp CLI11::CLI11 ZLIB::ZLIB)
+  yaml-cpp CLI11::CLI11 ZLIB::ZLIB nlohmann_json::nlohmann_json)
 
 # The HTTP front end.
 set(gateway ${CMAKE_CURRENT_SOURCE_DIR}/frontend/http)

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <boost/locale/utf.hpp>
 #include <clocale>
 #include <cstdint>
 #include <cstring>
@@ -22,29 +23,11 @@ constexpr uint32_t kBad = 0xffffffff;
 
 // The character at the front of `text`, which loses it; kBad takes one byte.
 uint32_t NextCharacter(absl::string_view* text) {
-  const auto byte = [&](size_t i) { return static_cast<uint8_t>((*text)[i]); };
-  const uint8_t first = byte(0);
-  size_t length = 0;
-  uint32_t character = 0;
-  uint32_t smallest = 0;  // below it the form is overlong
-  if (first < 0x80) {
-    text->remove_prefix(1);
-    return first;
-  } else if ((first & 0xe0) == 0xc0) {
-    length = 2, character = first & 0x1f, smallest = 0x80;
-  } else if ((first & 0xf0) == 0xe0) {
-    length = 3, character = first & 0x0f, smallest = 0x800;
-  } else if ((first & 0xf8) == 0xf0) {
-    length = 4, character = first & 0x07, smallest = 0x10000;
-  }
-  bool good = length != 0 && text->size() >= length;
-  for (size_t i = 1; good && i < length; ++i) {
-    good = (byte(i) & 0xc0) == 0x80;
-    character = character << 6 | (byte(i) & 0x3f);
-  }
-  good = good && character >= smallest && character <= 0x10ffff &&
-         (character < 0xd800 || character > 0xdfff);
-  text->remove_prefix(good ? length : 1);
+  namespace utf = boost::locale::utf;
+  const char* end = text->begin();
+  const uint32_t character = utf::utf_traits<char>::decode(end, text->end());
+  const bool good = utf::is_valid_codepoint(character);
+  text->remove_prefix(good ? end - text->begin() : 1);
   return good ? character : kBad;
 }
 

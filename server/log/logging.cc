@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <mutex>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -28,21 +29,16 @@ constexpr std::array<absl::string_view, 5> kLevelNames = {
 static_assert(kv::kEventTypes.size() ==
               static_cast<size_t>(EventType::kOther) + 1);
 
-// With \n, \xNN and so on for control characters; `json` also \" and the
-// \u00NN that JSON wants. Bytes from 0x80 on are kept: UTF-8.
-std::string Escape(absl::string_view text, bool json) {
+// With \n and \xNN for control characters. Bytes from 0x80 on are kept: UTF-8.
+std::string Escape(absl::string_view text) {
   std::string out;
   out.reserve(text.size());
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
     if (c == '\n') {
       out += "\\n";
-    } else if (json && (c == '"' || c == '\\')) {
-      out += '\\';
-      out += c;
     } else if (byte < 0x20 || byte == 0x7f) {
-      absl::StrAppend(&out, json ? "\\u00" : "\\x",
-                      absl::Hex(byte, absl::kZeroPad2));
+      absl::StrAppend(&out, "\\x", absl::Hex(byte, absl::kZeroPad2));
     } else {
       out += c;
     }
@@ -50,33 +46,17 @@ std::string Escape(absl::string_view text, bool json) {
   return out;
 }
 
-// Length of the UTF-8 character that `text` begins with; 0 when it is none.
-size_t Utf8Length(absl::string_view text) {
-  for (size_t length = 1; length <= 4; ++length) {
-    if (IsUtf8(text.substr(0, length))) return length;
-  }
-  return 0;
+// Bytes that are not UTF-8 become U+FFFD.
+std::string JsonString(const std::string& text) {
+  return nlohmann::json(text).dump(-1, ' ', false,
+                                   nlohmann::json::error_handler_t::replace);
 }
 
-// JSON may hold nothing else: bytes that are no UTF-8 become "?".
-std::string ToUtf8(absl::string_view text) {
-  std::string out;
-  out.reserve(text.size());
-  while (!text.empty()) {
-    const size_t length = Utf8Length(text);
-    if (length == 0) {
-      out += '?';
-      text.remove_prefix(1);
-    } else {
-      out.append(text.data(), length);
-      text.remove_prefix(length);
-    }
-  }
-  return out;
-}
-
-std::string JsonString(absl::string_view text) {
-  return absl::StrCat("\"", ToUtf8(Escape(text, true)), "\"");
+// The same replacement, for the strings of protobuf.
+std::string ToUtf8(const std::string& text) {
+  return IsUtf8(text)
+             ? text
+             : nlohmann::json::parse(JsonString(text)).get<std::string>();
 }
 
 std::atomic<LogLevel> lowest_level{LogLevel::kInfo};
@@ -135,8 +115,8 @@ struct LineOutput {
                    node.empty() ? "" : "\"node\":" + JsonString(node) + ",",
                    payload, "}\n")
              : absl::StrCat(time, " ", name, name.size() < 5 ? "  " : " ",
-                            Escape(node, false), node.empty() ? "" : " ",
-                            payload, "\n");
+                            Escape(node), node.empty() ? "" : " ", payload,
+                            "\n");
     WriteError(std::move(line), level == LogLevel::kError);
   }
 
@@ -278,7 +258,7 @@ void LogRecord::Write(LogLevel level, uint64_t suppressed) {
     }
     absl::StrAppend(&payload, ",\"type\":\"", type, "\"");
   } else {
-    payload = Escape(text_, false);
+    payload = Escape(text_);
   }
   const absl::Time now = absl::FromChrono(std::chrono::system_clock::now());
   LineOutput::Get().Write(now, level, json, payload);

@@ -53,6 +53,8 @@ bool FitsCsv(absl::string_view bytes) {
 
 }  // namespace
 
+// This runs for each key and value of an export, and nlohmann::json::dump()
+// takes five times as long.
 void AppendJsonBytes(absl::string_view bytes, std::string* out) {
   if (!IsUtf8(bytes)) return AppendJsonBase64(bytes, out);
   out->push_back('"');

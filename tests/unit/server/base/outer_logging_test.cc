@@ -114,7 +114,7 @@ TEST_F(LoggingTest, JsonLinesParseWhateverTheMessage) {
     const std::string line = LinesOf([&] { LogInfo(message); });
     const auto json = nlohmann::json::parse(line, nullptr, false);
     ASSERT_FALSE(json.is_discarded()) << line;
-    EXPECT_THAT(json["message"].get<std::string>(), HasSubstr("?"));
+    EXPECT_THAT(json["message"].get<std::string>(), HasSubstr("\ufffd"));
   }
 }
 
@@ -129,7 +129,7 @@ TEST_F(LoggingTest, TypedPiecesBecomeTextAndFields) {
   EXPECT_THAT(LinesOf(log),
               EndsWith(R"("level":"info","message":"group 0: h2:1 and h3:1, )"
                        R"(term 7","group":0,"peer":"h2:1","term":7,)"
-                       R"("reason":"a\"b\n?","type":"move"})"
+                       R"("reason":"a\"b\n�","type":"move"})"
                        "\n"));
   EXPECT_EQ(RecentLog().Newest(1).at(0).text, "group 0: h2:1 and h3:1, term 7");
   EXPECT_EQ(RecentLog().Newest(1).at(0).type, "move");
