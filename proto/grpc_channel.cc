@@ -3,30 +3,16 @@
 #include <grpcpp/create_channel.h>
 
 #include <algorithm>
-#include <fstream>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/str_split.h"
 #include "kv/net/socket.h"
 
 namespace kv739 {
 namespace {
-
-bool IsInHostsFile(absl::string_view host) {
-  std::ifstream file("/etc/hosts");
-  for (std::string line; std::getline(file, line);) {
-    line.resize(std::min(line.find('#'), line.size()));
-    for (const absl::string_view word :
-         absl::StrSplit(line, absl::ByAnyChar(" \t\r"), absl::SkipEmpty())) {
-      if (absl::EqualsIgnoreCase(word, host)) return true;
-    }
-  }
-  return false;
-}
 
 // A target has one address family, so IPv4 beside IPv6 is written as mapped.
 std::string NumericTarget(const std::vector<SocketAddress>& addresses) {
@@ -47,7 +33,8 @@ std::string NumericTarget(const std::vector<SocketAddress>& addresses) {
 
 std::string TargetOf(const std::string& address) {
   auto found = ResolveHostPort(address, /*numeric_only=*/true);
-  if (!found.ok() && IsInHostsFile(address.substr(0, address.rfind(':')))) {
+  if (!found.ok() &&
+      !NamesInHostsFile(address.substr(0, address.rfind(':'))).empty()) {
     found = ResolveHostPort(address);
   }
   if (found.ok() && !found->empty()) return NumericTarget(*found);

@@ -4,12 +4,16 @@
 #include <netinet/in.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <fstream>
 #include <memory>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 
 namespace kv739 {
 namespace {
@@ -84,6 +88,21 @@ absl::StatusOr<std::vector<SocketAddress>> ResolveHostPort(
     if (!twice) addresses.push_back(address);
   }
   return addresses;
+}
+
+std::vector<std::string> NamesInHostsFile(absl::string_view host,
+                                          const char* path) {
+  const std::string wanted = absl::AsciiStrToLower(host);
+  std::vector<std::string> names;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    const std::vector<std::string> words =
+        absl::StrSplit(absl::AsciiStrToLower(line.substr(0, line.find('#'))),
+                       absl::ByAnyChar(" \t\r"), absl::SkipEmpty());
+    if (std::ranges::count(words, wanted) == 0) continue;
+    names.insert(names.end(), words.begin() + 1, words.end());
+  }
+  return names;
 }
 
 std::string FormatAddress(const sockaddr_storage& address) {

@@ -48,6 +48,11 @@ inline constexpr char kEveryAddress[] = "*";
 absl::StatusOr<std::vector<SocketAddress>> ResolveHostPort(
     absl::string_view host_port, bool numeric_only = false);
 
+// All names on the lines of a hosts file that have `host`, in lower case. The C
+// library cannot do this: its lookups may ask DNS, and gethostent() skips IPv6.
+std::vector<std::string> NamesInHostsFile(absl::string_view host,
+                                          const char* path = "/etc/hosts");
+
 // "10.0.0.1:4711", "[::1]:4711"
 std::string FormatAddress(const sockaddr_storage& address);
 uint16_t PortOf(const sockaddr_storage& address);

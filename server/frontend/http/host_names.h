@@ -18,10 +18,10 @@ inline absl::string_view ShortHostName(absl::string_view name) {
 // and the short form in each search domain. Sends no DNS query, so a name
 // server that is down does not delay the start.
 std::vector<std::string> NamesOfThisHost();
-// The same, from the contents of /etc/hosts and /etc/resolv.conf.
+// The same, from those other names and the search domains.
 std::vector<std::string> HostNamesFrom(absl::string_view host_name,
-                                       absl::string_view hosts,
-                                       absl::string_view resolv_conf);
+                                       const std::vector<std::string>& aliases,
+                                       const std::vector<std::string>& domains);
 
 }  // namespace kv739::http_frontend
 

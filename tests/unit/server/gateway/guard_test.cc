@@ -3,10 +3,14 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
+#include <fstream>
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
+#include "kv/net/socket.h"
 #include "server/frontend/http/host_names.h"
 
 namespace kv739::http_frontend {
@@ -54,14 +58,17 @@ TEST_F(GuardTest, AnswersToItsNamesAlone) {
 }
 
 TEST(HostNames, ShortAndFull) {
-  EXPECT_THAT(
-      HostNamesFrom("DB1",
-                    "127.0.0.1 localhost\n10.0.0.1\tdb1.example.com db1 # "
-                    "old\n10.0.0.2 db2\n",
-                    "nameserver 10.0.0.9\nsearch a.example b.example\n"),
-      testing::UnorderedElementsAre("db1", "db1.example.com", "db1.a.example",
-                                    "db1.b.example"));
-  EXPECT_THAT(HostNamesFrom("db1.example.com", "", ""),
+  const std::string hosts =
+      absl::StrCat(testing::TempDir(), "hosts.", getpid());
+  std::ofstream(hosts) << "127.0.0.1 localhost\n10.0.0.2 db2 # was db1\n"
+                          "fd00::1\tDB1.example.com db1 # old\n";
+  const std::vector<std::string> aliases =
+      NamesInHostsFile("DB1", hosts.c_str());
+  unlink(hosts.c_str());
+  EXPECT_THAT(HostNamesFrom("DB1", aliases, {"a.example", "B.example"}),
+              testing::UnorderedElementsAre("db1", "db1.example.com",
+                                            "db1.a.example", "db1.b.example"));
+  EXPECT_THAT(HostNamesFrom("db1.example.com", {}, {}),
               testing::UnorderedElementsAre("db1", "db1.example.com"));
 }
 
