@@ -1,20 +1,27 @@
 #include "tests/support/fake_kv_server.h"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 #include <fstream>
+#include <list>
 #include <map>
 #include <string>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/net/frame.h"
+#include "kv/net/socket.h"
+#include "kv/request/frames.h"
 
 namespace kv739::testing {
 
@@ -22,88 +29,70 @@ Reaction ErrorReaction(v1::ErrorCode code, const std::string& leader,
                        uint64_t map_epoch) {
   Reaction reaction;
   reaction.what = Reaction::kError;
-  reaction.error.set_code(code);
-  reaction.error.set_message("scripted");
-  reaction.error.set_leader(leader);
-  reaction.error.set_map_epoch(map_epoch);
+  reaction.error = kv::Failure(kv::CodeFromWire(code), "scripted");
+  reaction.error.leader = leader;
+  reaction.error.map_epoch = map_epoch;
   return reaction;
 }
 
-// The writing side of one stream; written to by its handler and by Release().
+// One connection; written to by its thread and by Release().
 struct FakeCluster::Stream {
-  using Rpc = grpc::ServerReaderWriter<v1::ResultBatch, v1::OperationBatch>;
+  Socket socket;
+  std::mutex writing;
 
-  std::mutex mutex;
-  Rpc* rpc ABSL_GUARDED_BY(mutex) = nullptr;  // nullptr: it has ended
-
-  void Write(const v1::ResultBatch& batch) {
-    const std::lock_guard lock(mutex);
-    if (rpc != nullptr) rpc->Write(batch);
+  void Write(const Frame& frame) {
+    const std::string bytes = EncodeFrame(frame);
+    const std::lock_guard lock(writing);
+    send(socket.fd(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+  }
+  void WriteResults(const std::vector<kv::Result>& results, uint64_t epoch) {
+    std::string payload;
+    kv::AppendVarint(&payload, results.size());
+    for (const kv::Result& result : results) kv::AppendResult(result, &payload);
+    Write({FrameType::kResults, epoch, payload});
   }
 };
 
 struct FakeCluster::Held {
   std::shared_ptr<Stream> stream;
-  v1::OperationResult result;
+  kv::Result result;
 };
 
-class FakeCluster::Node final : public v1::KeyValue::Service,
-                                public v1::Cluster::Service,
+class FakeCluster::Node final : public v1::Cluster::Service,
                                 public v1::Admin::Service {
  public:
   Node(FakeCluster* cluster, int index) : cluster_(cluster), index_(index) {}
-  ~Node() override {
-    Stop();
-    close(reserved_);
-  }
+  ~Node() override { Stop(); }
 
   // On the port that it had before, or on a free one.
   void Start() {
     const std::lock_guard lock(mutex_);
-    if (port_ == 0) ReservePort();
+    using Builder = grpc::ServerBuilder::experimental_type;
     grpc::ServerBuilder builder;
-    builder.AddListeningPort(absl::StrCat("127.0.0.1:", port_),
-                             grpc::InsecureServerCredentials());
-    builder.SetMaxReceiveMessageSize(16 << 20);
-    // As kv739d: clients look every 10 s whether it is still there.
-    builder.AddChannelArgument(
-        GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 4'000);
-    builder.RegisterService(static_cast<v1::KeyValue::Service*>(this));
+    to_grpc_ = builder.experimental().AddExternalConnectionAcceptor(
+        Builder::ExternalConnectionType::FROM_FD,
+        grpc::InsecureServerCredentials());
     builder.RegisterService(static_cast<v1::Cluster::Service*>(this));
     builder.RegisterService(static_cast<v1::Admin::Service*>(this));
     server_ = builder.BuildAndStart();
-    Check(server_ != nullptr);
+    if (!reserved_) reserved_ = Bind();
+    listener_ = Bind();
+    Check(server_ != nullptr && listen(listener_.fd(), SOMAXCONN) == 0);
+    acceptor_ = std::thread([this] { Accept(); });
   }
 
   void Stop() {
     const std::lock_guard lock(mutex_);
     if (server_ == nullptr) return;
+    shutdown(listener_.fd(), SHUT_RDWR);
+    acceptor_.join();
+    listener_.Close();
     server_->Shutdown(std::chrono::system_clock::now());
     server_->Wait();
     server_ = nullptr;
   }
 
   int port() const { return port_; }
-
-  grpc::Status Stream(grpc::ServerContext*,
-                      FakeCluster::Stream::Rpc* rpc) override {
-    const auto stream = std::make_shared<FakeCluster::Stream>();
-    {
-      const std::lock_guard lock(stream->mutex);
-      stream->rpc = rpc;
-    }
-    grpc::Status status;
-    v1::OperationBatch batch;
-    while (rpc->Read(&batch)) {
-      if (!cluster_->Handle(index_, batch, stream)) {
-        status = grpc::Status(grpc::StatusCode::UNAVAILABLE, "dropped");
-        break;
-      }
-    }
-    const std::lock_guard lock(stream->mutex);
-    stream->rpc = nullptr;
-    return status;
-  }
 
   grpc::Status GetMap(grpc::ServerContext*, const v1::GetMapRequest*,
                       v1::GetMapResponse* response) override {
@@ -163,31 +152,75 @@ class FakeCluster::Node final : public v1::KeyValue::Service,
   }
 
  private:
+  using GrpcAcceptor = grpc::experimental::ExternalConnectionAcceptor;
+
   static void Check(bool ok) {
     if (ok) return;
     perror("the fake server cannot listen");
     abort();
   }
 
-  // A socket that is bound and does not listen keeps the port from others
-  // while the server is stopped; connections are refused then.
-  void ReservePort() {
-    reserved_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  // To the server's port; the first call chooses it.
+  Socket Bind() {
+    Socket bound(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
     const int on = 1;
-    setsockopt(reserved_, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
+    setsockopt(bound.fd(), SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
+    setsockopt(bound.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     sockaddr_in address{};
     address.sin_family = AF_INET;
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    address.sin_port = htons(port_);
     socklen_t size = sizeof(address);
     auto* raw = reinterpret_cast<sockaddr*>(&address);
-    Check(bind(reserved_, raw, size) == 0 &&
-          getsockname(reserved_, raw, &size) == 0);
+    Check(bind(bound.fd(), raw, size) == 0 &&
+          getsockname(bound.fd(), raw, &size) == 0);
     port_ = ntohs(address.sin_port);
+    return bound;
+  }
+
+  // Gives each connection a thread, and ends them all when the listener ends.
+  void Accept() {
+    std::list<std::pair<std::weak_ptr<Stream>, std::jthread>> connections;
+    while (true) {
+      Socket socket(accept4(listener_.fd(), nullptr, nullptr, SOCK_CLOEXEC));
+      if (!socket && errno == EINVAL) break;
+      if (!socket) continue;
+      connections.remove_if([](auto& one) { return one.first.expired(); });
+      auto stream = std::make_shared<Stream>();
+      stream->socket = std::move(socket);
+      connections.emplace_back(stream, [this, stream] { Open(stream); });
+    }
+    for (const auto& [weak, thread] : connections) {
+      if (const auto open = weak.lock()) shutdown(open->socket.fd(), SHUT_RDWR);
+    }
+  }
+
+  // As in kv739d, the first bytes tell frames from gRPC.
+  void Open(const std::shared_ptr<Stream>& stream) {
+    const int fd = stream->socket.fd();
+    std::string magic(kClientMagic.size(), '\0');
+    if (recv(fd, magic.data(), 1, MSG_PEEK) != 1) return;
+    if (magic.front() == kClientMagic.front()) {
+      recv(fd, magic.data(), magic.size(), MSG_WAITALL);
+      if (magic == kClientMagic) cluster_->Serve(index_, stream);
+      shutdown(fd, SHUT_RDWR);
+      return;
+    }
+    GrpcAcceptor::NewConnectionParameters connection;
+    connection.listener_fd = listener_.fd();
+    connection.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    fcntl(connection.fd, F_SETFL, O_NONBLOCK);
+    to_grpc_->HandleNewConnection(&connection);
   }
 
   FakeCluster* const cluster_;
   const int index_;
-  int reserved_ = -1;
+  // A socket that is bound and does not listen keeps the port from others
+  // while the server is stopped; connections are refused then.
+  Socket reserved_;
+  Socket listener_;
+  std::unique_ptr<GrpcAcceptor> to_grpc_;
+  std::thread acceptor_;
   std::mutex mutex_;
   int port_ = 0;
   std::unique_ptr<grpc::Server> server_ ABSL_GUARDED_BY(mutex_);
@@ -257,11 +290,9 @@ void FakeCluster::Release() {
     const std::lock_guard lock(mutex_);
     held.swap(held_);
   }
-  std::map<std::shared_ptr<Stream>, v1::ResultBatch> batches;
-  for (Held& h : held) {
-    *batches[h.stream].add_results() = std::move(h.result);
-  }
-  for (const auto& [stream, batch] : batches) stream->Write(batch);
+  std::map<std::shared_ptr<Stream>, std::vector<kv::Result>> batches;
+  for (Held& h : held) batches[h.stream].push_back(std::move(h.result));
+  for (const auto& [stream, batch] : batches) stream->WriteResults(batch, 0);
 }
 
 void FakeCluster::ForgetSessions() {
@@ -564,63 +595,50 @@ grpc::Status FakeCluster::Remove(int server,
   return grpc::Status(grpc::StatusCode::NOT_FOUND, "no such server");
 }
 
-namespace {
-
-const v1::WriteId* IdOf(const v1::Operation& operation) {
-  switch (operation.kind_case()) {
-    case v1::Operation::kPut:
-      return &operation.put().id();
-    case v1::Operation::kDelete:
-      return &operation.delete_().id();
-    case v1::Operation::kAppend:
-      return &operation.append().id();
-    case v1::Operation::kCompareAndSwap:
-      return &operation.compare_and_swap().id();
-    case v1::Operation::kCompareAndDelete:
-      return &operation.compare_and_delete().id();
-    default:
-      return nullptr;
+void FakeCluster::Serve(int server, const std::shared_ptr<Stream>& stream) {
+  FrameParser parser(kMaxFramePayload);
+  while (true) {
+    const absl::StatusOr<std::optional<Frame>> frame = parser.Next();
+    if (!frame.ok()) return;
+    if (!frame->has_value()) {
+      const absl::Span<char> room = parser.Room();
+      const ssize_t n = recv(stream->socket.fd(), room.data(), room.size(), 0);
+      if (n <= 0) return;
+      parser.Filled(static_cast<size_t>(n));
+    } else if ((*frame)->type == FrameType::kHello) {
+      stream->Write({FrameType::kHello, 0, Hello(server).SerializeAsString()});
+    } else if ((*frame)->type == FrameType::kAskMap) {
+      const v1::GetMapResponse map = MapResponse(server);
+      stream->Write({FrameType::kMap, map.epoch(), map.SerializeAsString()});
+    } else if (!Handle(server, (*frame)->payload, stream)) {
+      return;
+    }
   }
 }
 
-std::string KeyOf(const v1::Operation& operation) {
-  switch (operation.kind_case()) {
-    case v1::Operation::kGet:
-      return operation.get().key();
-    case v1::Operation::kPut:
-      return operation.put().key();
-    case v1::Operation::kDelete:
-      return operation.delete_().key();
-    case v1::Operation::kAppend:
-      return operation.append().key();
-    case v1::Operation::kCompareAndSwap:
-      return operation.compare_and_swap().key();
-    case v1::Operation::kCompareAndDelete:
-      return operation.compare_and_delete().key();
-    default:
-      return "";
-  }
+v1::ServerHello FakeCluster::Hello(int server) {
+  const std::lock_guard lock(mutex_);
+  v1::ServerHello hello;
+  hello.set_cluster_id(map_.cluster_id);
+  hello.set_address(addresses_[server]);
+  hello.set_feature_level(kv::kFeatureLevel);
+  return hello;
 }
 
-}  // namespace
-
-Seen FakeCluster::Look(int server, const v1::Operation& operation) {
-  Seen seen;
-  seen.server = server;
-  seen.kind = operation.kind_case();
-  seen.key = KeyOf(operation);
-  if (const v1::WriteId* id = IdOf(operation)) {
-    seen.session = id->session();
-    seen.sequence = id->sequence();
-    seen.floor = id->floor();
-  }
-  if (operation.has_scan()) {
-    seen.key = operation.scan().from();
-    seen.group = map_.OwnerOf(static_cast<kv::Slot>(operation.scan().slot()));
+Seen FakeCluster::Look(int server, const kv::Request& request) {
+  Seen seen{.server = server,
+            .action = request.action,
+            .key = request.key,
+            .session = request.session,
+            .sequence = request.sequence,
+            .floor = request.floor};
+  if (request.IsScan()) {
+    seen.key = request.scan->from;
+    seen.group = map_.OwnerOf(static_cast<kv::Slot>(request.scan->slot));
     return seen;
   }
-  seen.group = operation.has_open_session()
-                   ? raft::GroupId(operation.open_session().group())
+  seen.group = request.action == kv::Action::kOpenSession
+                   ? request.group
                    : map_.OwnerOf(kv::HashSlotOf(seen.key));
   if (seen.session == 0 || map_.feature_level == 0) return seen;
   for (const auto& [group, sessions] : sessions_) {
@@ -629,23 +647,32 @@ Seen FakeCluster::Look(int server, const v1::Operation& operation) {
   return seen;
 }
 
-bool FakeCluster::Handle(int server, const v1::OperationBatch& batch,
+bool FakeCluster::Handle(int server, absl::string_view requests,
                          const std::shared_ptr<Stream>& stream) {
-  v1::ResultBatch answers;
-  bool keep = true;
+  std::vector<kv::Result> answers;
+  kv::Reader in(requests);
+  uint64_t count = 0;
+  bool keep = in.Varint(&count);
+  uint64_t epoch = 0;
   {
     const std::lock_guard lock(mutex_);
     ++messages_;
-    answers.set_map_epoch(map_.epoch);
-    for (const v1::Operation& operation : batch.operations()) {
-      const Seen seen = Look(server, operation);
+    epoch = map_.epoch;
+    for (; count > 0; --count) {
+      kv::Request request;
+      kv::Attempt attempt;
+      if (!kv::ReadRequest(FrameType::kRequests, &in, &request, &attempt)) {
+        violation_ = "a malformed request";
+        return false;
+      }
+      const Seen seen = Look(server, request);
       seen_.push_back(seen);
       seen_more_.notify_all();
       const Reaction reaction = script_ ? script_(seen) : Reaction{};
-      v1::OperationResult result;
+      kv::Result result;
       switch (reaction.what) {
         case Reaction::kError:
-          *result.mutable_error() = reaction.error;
+          result = reaction.error;
           break;
         case Reaction::kDrop:
           keep = false;
@@ -653,105 +680,93 @@ bool FakeCluster::Handle(int server, const v1::OperationBatch& batch,
         case Reaction::kSilent:
           continue;
         default:
-          result = Do(seen, operation);
+          result = Do(seen, request);
       }
-      result.set_tag(operation.tag());
+      result.tag = attempt.tag;
       if (reaction.what == Reaction::kApplyAndDrop) keep = false;
       if (reaction.what == Reaction::kHold) held_.push_back({stream, result});
       if (reaction.what == Reaction::kHonest ||
           reaction.what == Reaction::kError) {
-        *answers.add_results() = std::move(result);
+        answers.push_back(std::move(result));
       }
     }
   }
-  if (keep && answers.results_size() > 0) stream->Write(answers);
+  if (keep && !answers.empty()) stream->WriteResults(answers, epoch);
   return keep;
 }
 
-v1::ScanResponse FakeCluster::DoScan(const v1::ScanRequest& request) {
-  constexpr int kMostKeys = 10;
+kv::ScanPage FakeCluster::DoScan(const kv::ScanRequest& request) {
+  constexpr uint32_t kMostKeys = 10;
   using Place = std::pair<uint32_t, std::string>;
   std::map<Place, const Entry*> places;
   for (const auto& [key, entry] : data_) {
     places[{kv::HashSlotOf(key), key}] = &entry;
   }
-  v1::ScanResponse page;
-  const int most = request.max_keys() == 0
-                       ? kMostKeys
-                       : std::min<int>(kMostKeys, request.max_keys());
-  const raft::GroupId group =
-      map_.OwnerOf(static_cast<kv::Slot>(request.slot()));
-  uint32_t end = request.slot();
+  kv::ScanPage page;
+  const uint32_t most =
+      request.max_keys == 0 ? kMostKeys : std::min(kMostKeys, request.max_keys);
+  const raft::GroupId group = map_.OwnerOf(static_cast<kv::Slot>(request.slot));
+  uint32_t end = request.slot;
   while (end < kv::kSlotCount &&
          map_.OwnerOf(static_cast<kv::Slot>(end)) == group) {
     ++end;
   }
-  page.set_more(end < kv::kSlotCount);
-  page.set_next_slot(end);
-  for (auto it = places.lower_bound({request.slot(), request.from()});
+  page.group = group;
+  page.more = end < kv::kSlotCount;
+  page.next_slot = end;
+  for (auto it = places.lower_bound({request.slot, request.from});
        it != places.end() && it->first.first < end; ++it) {
     const auto& [place, entry] = *it;
-    if (!absl::StartsWith(place.second, request.prefix())) continue;
-    if (page.entries_size() == most) {
-      page.set_more(true);
-      page.set_next_slot(place.first);
-      page.set_next_from(place.second);
+    if (!absl::StartsWith(place.second, request.prefix)) continue;
+    if (page.entries.size() == most) {
+      page.more = true;
+      page.next_slot = place.first;
+      page.next_from = place.second;
       break;
     }
-    v1::ScanResponse::Entry* to = page.add_entries();
-    to->set_key(place.second);
-    if (!request.keys_only()) to->set_value(entry->value);
-    to->set_version(entry->version);
+    page.entries.push_back(
+        {{request.keys_only ? "" : entry->value, entry->version},
+         place.second});
   }
   return page;
 }
 
-v1::OperationResult FakeCluster::Do(const Seen& seen,
-                                    const v1::Operation& operation) {
-  v1::OperationResult result;
+kv::Result FakeCluster::Do(const Seen& seen, const kv::Request& request) {
+  if (request.action > kv::Action::kScan ||
+      (request.options.mask() &
+       ~kv::MaskOf(kv::Option::kIfVersion, kv::Option::kBlind)) != 0) {
+    return kv::Failure(kv::Code::kUnsupported, "the fake server lacks this");
+  }
   const kv::GroupInfo* group = map_.FindGroup(seen.group);
   const kv::NodeInfo& node = map_.nodes[seen.server];
   bool member = false;
   for (raft::NodeId id : group->members) member = member || id == node.id;
   const int leader = leaders_[seen.group.value()];
-  const bool stale = operation.get().consistency() == v1::STALE ||
-                     operation.scan().consistency() == v1::STALE;
-  if (!member || (leader != seen.server && !stale)) {
-    result.mutable_error()->set_code(member ? v1::NOT_LEADER : v1::WRONG_GROUP);
-    result.mutable_error()->set_map_epoch(map_.epoch);
-    if (member && leader >= 0) {
-      result.mutable_error()->set_leader(addresses_[leader]);
-    }
-    return result;
-  }
-  if (operation.has_open_session()) {
-    const uint64_t id = next_session_++;
-    sessions_[seen.group.value()][id];
-    result.mutable_open_session()->set_session(id);
-  } else if (operation.has_scan()) {
-    *result.mutable_scan() = DoScan(operation.scan());
-  } else if (operation.has_get()) {
-    auto it = data_.find(seen.key);
-    v1::GetResponse* get = result.mutable_get();
-    if (it != data_.end()) {
-      get->set_found(true);
-      get->set_value(it->second.value);
-      get->set_version(it->second.version);
-    }
-  } else {
-    return DoWrite(seen, operation);
+  kv::Result result;
+  if (!member || (leader != seen.server && !request.stale)) {
+    result = member ? kv::Failure(kv::Code::kNotLeader, "not the leader")
+                    : kv::Failure(kv::Code::kWrongGroup, "not a member");
+    result.map_epoch = map_.epoch;
+    if (member && leader >= 0) result.leader = addresses_[leader];
+  } else if (request.action == kv::Action::kOpenSession) {
+    result.session = next_session_++;
+    sessions_[seen.group.value()][result.session];
+  } else if (request.IsScan()) {
+    result.page = std::make_shared<kv::ScanPage>(DoScan(*request.scan));
+  } else if (request.IsWrite()) {
+    result = DoWrite(seen, request);
+  } else if (const auto it = data_.find(seen.key); it != data_.end()) {
+    result.found = true;
+    result.item() = {it->second.value, it->second.version};
   }
   return result;
 }
 
-v1::OperationResult FakeCluster::DoWrite(const Seen& seen,
-                                         const v1::Operation& operation) {
-  v1::OperationResult result;
+kv::Result FakeCluster::DoWrite(const Seen& seen, const kv::Request& request) {
   auto& sessions = sessions_[seen.group.value()];
   auto session = sessions.find(seen.session);
   if (session == sessions.end()) {
-    result.mutable_error()->set_code(v1::SESSION_UNKNOWN);
-    return result;
+    return kv::Failure(kv::Code::kSessionUnknown, "no such session");
   }
   Session& known = session->second;
   if (seen.floor > seen.sequence || seen.sequence == 0) {
@@ -762,59 +777,41 @@ v1::OperationResult FakeCluster::DoWrite(const Seen& seen,
   known.answers.erase(known.answers.begin(),
                       known.answers.lower_bound(known.floor));
   if (seen.sequence < known.floor || seen.sequence > known.floor + 8192) {
-    result.mutable_error()->set_code(v1::SEQUENCE_REFUSED);
-    return result;
+    return kv::Failure(kv::Code::kSequenceRefused, "outside the window");
   }
   if (auto first = known.answers.find(seen.sequence);
       first != known.answers.end()) {
-    *result.mutable_write() = first->second;
-    return result;
+    return first->second;
   }
+  kv::Result result;
   if (seen.group != map_.OwnerOf(kv::HashSlotOf(seen.key)) ||
       known.settled.contains(seen.sequence)) {
     known.settled.insert(seen.sequence);
-    result.mutable_error()->set_code(v1::WRONG_GROUP);
-    result.mutable_error()->set_map_epoch(map_.epoch);
-    result.mutable_error()->set_settled(true);
+    result = kv::Failure(kv::Code::kWrongGroup, "the slot has moved");
+    result.map_epoch = map_.epoch;
+    result.settled = true;
     return result;
   }
-  v1::WriteResponse* write = result.mutable_write();
-  auto it = data_.find(seen.key);
-  if (it != data_.end()) {
-    write->set_existed(true);
-    write->set_old_value(it->second.value);
+  if (const auto it = data_.find(seen.key); it != data_.end()) {
+    result.found = true;
+    result.item() = {it->second.value, it->second.version};
   }
-  const uint64_t version = next_version_++;
-  if (operation.has_compare_and_swap()) {
-    const uint64_t there = it == data_.end() ? 0 : it->second.version;
-    write->set_swapped(there ==
-                       operation.compare_and_swap().expected_version());
-    write->set_version(write->swapped() ? version : there);
-    if (write->swapped()) {
+  result.swapped =
+      request.IsConditional() &&
+      request.options.Get(kv::Option::kIfVersion) == result.version;
+  if (result.swapped || !request.IsConditional()) {
+    result.version = next_version_++;
+    if (request.action == kv::Action::kDelete) {
+      data_.erase(seen.key);
+    } else {
       Entry& entry = data_[seen.key];
-      entry.value = operation.compare_and_swap().value();
-      entry.version = version;
+      if (request.action == kv::Action::kPut) entry.value.clear();
+      entry.value += request.value;
+      entry.version = result.version;
       ++entry.writes;
     }
-  } else if (operation.has_compare_and_delete()) {
-    const uint64_t there = it == data_.end() ? 0 : it->second.version;
-    write->set_swapped(there ==
-                       operation.compare_and_delete().expected_version());
-    write->set_version(write->swapped() ? version : there);
-    if (write->swapped()) data_.erase(seen.key);
-  } else if (operation.has_delete_()) {
-    write->set_version(version);
-    data_.erase(seen.key);
-  } else {
-    write->set_version(version);
-    Entry& entry = data_[seen.key];
-    entry.value = operation.has_put()
-                      ? operation.put().value()
-                      : entry.value + operation.append().value();
-    entry.version = version;
-    ++entry.writes;
   }
-  known.answers[seen.sequence] = *write;
+  known.answers[seen.sequence] = result;
   return result;
 }
 

@@ -1,7 +1,8 @@
-// Servers that speak proto/kv739/v1 and keep their keys in memory, all in this
-// process, for tests of clients. They are honest by default: one leader per
-// group, sessions with exactly-once, slots owned by groups. A script may
-// decide otherwise for each operation.
+// Servers that keep their keys in memory, all in this process, for tests of
+// clients. They take the frames of lib739kv, and admin calls by gRPC. They are
+// honest by default: one leader per group, sessions with exactly-once, slots
+// owned by groups. A script may decide otherwise for each operation. They know
+// gets, puts, deletes, appends and scans, and reject the rest as unsupported.
 //
 // Threads: everything may be called from anywhere; the script runs under the
 // cluster's lock.
@@ -24,16 +25,17 @@
 
 #include "absl/base/thread_annotations.h"
 #include "kv/cluster/cluster_map.h"
+#include "kv/request/request.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "kv739/v1/cluster.grpc.pb.h"
-#include "kv739/v1/kv.grpc.pb.h"
+#include "kv739/v1/kv.pb.h"
 
 namespace kv739::testing {
 
 // An operation as a server sees it, before it does anything.
 struct Seen {
   int server = 0;
-  v1::Operation::KindCase kind{};
+  kv::Action action{};
   raft::GroupId group;
   std::string key;
   uint64_t session = 0;
@@ -52,7 +54,7 @@ struct Reaction {
     kHold,           // do it and answer at Release()
   };
   What what = kHonest;
-  v1::Error error;
+  kv::Result error;
 };
 Reaction ErrorReaction(v1::ErrorCode code, const std::string& leader = "",
                        uint64_t map_epoch = 0);
@@ -141,18 +143,21 @@ class FakeCluster {
   };
   struct Session {
     uint64_t floor = 1;
-    std::map<uint64_t, v1::WriteResponse> answers;
+    std::map<uint64_t, kv::Result> answers;
     std::set<uint64_t> settled;  // refused for good: not the group's slot
   };
 
   // With the lock held.
-  Seen Look(int server, const v1::Operation& operation);
-  v1::OperationResult Do(const Seen& seen, const v1::Operation& operation);
-  v1::ScanResponse DoScan(const v1::ScanRequest& request);
-  v1::OperationResult DoWrite(const Seen& seen, const v1::Operation& operation);
+  Seen Look(int server, const kv::Request& request);
+  kv::Result Do(const Seen& seen, const kv::Request& request);
+  kv::ScanPage DoScan(const kv::ScanRequest& request);
+  kv::Result DoWrite(const Seen& seen, const kv::Request& request);
 
+  // Answers the frames of one connection until it ends.
+  void Serve(int server, const std::shared_ptr<Stream>& stream);
+  v1::ServerHello Hello(int server);
   // False: the stream is to be broken.
-  bool Handle(int server, const v1::OperationBatch& batch,
+  bool Handle(int server, absl::string_view requests,
               const std::shared_ptr<Stream>& stream);
   bool StatusTimesOut(int server);
   v1::GetMapResponse MapResponse(int server);

@@ -249,8 +249,8 @@ TEST(ClassicLifeTest, ShutdownEndsCallsOfAllThreads) {
     FakeCluster cluster(5);
     cluster.SetScript([](const Seen& seen) {
       // Sessions open; puts hang and gets are answered.
-      return Reaction{seen.kind == v1::Operation::kPut ? Reaction::kSilent
-                                                       : Reaction::kHonest,
+      return Reaction{seen.action == kv::Action::kPut ? Reaction::kSilent
+                                                      : Reaction::kHonest,
                       {}};
     });
     ASSERT_EQ(kv739_init(cluster.config_file().c_str()), 0);

@@ -10,7 +10,6 @@
 
 #include "client/lib739kv.h"
 #include "kv739/v1/cluster.grpc.pb.h"
-#include "kv739/v1/kv.grpc.pb.h"
 #include "tests/support/fake_kv_server.h"
 
 namespace kv739 {
@@ -25,23 +24,18 @@ TEST(CoexistenceTest, TheProgramsOwnStubsAndTheLibraryBesideEachOther) {
   // lite runtime does not have.
   const auto channel = grpc::CreateChannel(cluster.address(0),
                                            grpc::InsecureChannelCredentials());
-  const auto stub = v1::KeyValue::NewStub(channel);
+  const auto stub = v1::Cluster::NewStub(channel);
   grpc::ClientContext context;
-  const auto stream = stub->Stream(&context);
-  v1::OperationBatch batch;
-  v1::Operation* operation = batch.add_operations();
-  operation->set_tag(7);
-  operation->mutable_get()->set_key("k");
-  ASSERT_TRUE(stream->Write(batch));
-  v1::ResultBatch results;
-  ASSERT_TRUE(stream->Read(&results));
-  EXPECT_EQ(results.results(0).get().value(), "library");
-  EXPECT_EQ(results.GetDescriptor()->full_name(), "kv739.v1.ResultBatch");
+  v1::GetStatusResponse status;
+  ASSERT_TRUE(stub->GetStatus(&context, {}, &status).ok());
+  EXPECT_EQ(status.GetDescriptor()->full_name(), "kv739.v1.GetStatusResponse");
   EXPECT_NE(google::protobuf::DescriptorPool::generated_pool()->FindFileByName(
-                "kv739/v1/kv.proto"),
+                "kv739/v1/cluster.proto"),
             nullptr);
-  EXPECT_NE(batch.ShortDebugString().find("tag: 7"), std::string::npos);
-  stream->WritesDone();
+  EXPECT_NE(status.ShortDebugString().find("healthy: true"), std::string::npos);
+
+  // The library's own use of gRPC.
+  EXPECT_EQ(kv739_die(cluster.address(4).c_str(), 1), 0) << kv739_last_error();
 
   std::string old_value;
   EXPECT_EQ(kv739_put("k", "again", old_value), 0);
@@ -51,7 +45,7 @@ TEST(CoexistenceTest, TheProgramsOwnStubsAndTheLibraryBesideEachOther) {
   // The program's gRPC goes on without the library's client.
   grpc::ClientContext other;
   v1::GetMapResponse map;
-  EXPECT_TRUE(v1::Cluster::NewStub(channel)->GetMap(&other, {}, &map).ok());
+  EXPECT_TRUE(stub->GetMap(&other, {}, &map).ok());
   EXPECT_EQ(map.nodes_size(), 5);
 }
 

@@ -93,13 +93,12 @@ TEST_F(HandleTest, ExecuteTakesLaterStructsThatAskForNothingNew) {
   EXPECT_EQ(cluster_.value("b"), "v");
 }
 
-// These servers speak only the gRPC stream of the first release.
-// The error names whichever of them the retry has reached.
-TEST_F(HandleTest, ANewActionIsNeverSentToAnOldServer) {
+// The error names whichever server the retry has reached.
+TEST_F(HandleTest, AnUnsupportedActionIsRefused) {
   EXPECT_EQ(kv739_client_incr(client_, "k", 1, 1, 0, nullptr), KV739_E_REFUSED);
   EXPECT_THAT(kv739_last_error(),
               ::testing::AllOf(::testing::StartsWith("127.0.0.1:"),
-                               ::testing::HasSubstr("feature level 4")));
+                               ::testing::HasSubstr("lacks this")));
   EXPECT_EQ(Get("k"), 1);
   kv739_stats stats;
   ASSERT_EQ(kv739_client_stats(client_, &stats, sizeof stats), KV739_OK);

@@ -80,8 +80,7 @@ TEST(ForkTest, AChildOfAProcessWithoutAnOpenClientOpensItsOwn) {
     EXPECT_EQ(use(0), 0) << kv739_last_error();
     EXPECT_EQ(InChild([&] { return use(0); }), 0);
   }
-  // With a client open, in a process that has allowed it. That client makes no
-  // call before the fork, because it would reach these servers by gRPC.
+  // With a client open, in a process that has allowed it.
   EXPECT_EQ(InChild([&] {
               kv739_allow_open_after_fork();
               if (kv739_init(config) != 0) return 10;
@@ -116,12 +115,11 @@ TEST(ForkTest, AChildOfAGrpcUserOpensAClientThatStaysAwayFromGrpc) {
               if (kv739_init(cluster.config_file().c_str()) != 0) return 1;
               if (kv739_die(cluster.address(0).c_str(), 1) != -1) return 2;
               if (kv739_last_error_code() != KV739_E_FORKED) return 3;
-              // These servers speak only gRPC.
-              if (kv739_put("k", "child", nullptr) != -1) return 4;
+              if (kv739_put("k", "child", nullptr) != 1) return 4;
               return kv739_shutdown() == 0 ? 0 : 5;
             }),
             0);
-  EXPECT_EQ(cluster.operations(), 0U);
+  EXPECT_EQ(cluster.value("k"), "child");
 }
 
 TEST(ForkTest, ClassicClientOfTheParent) {

@@ -18,7 +18,7 @@ inline constexpr int kPatient = 60'000;
 inline constexpr auto kLate = std::chrono::seconds(20);
 
 inline bool IsPut(const testing::Seen& seen) {
-  return seen.kind == v1::Operation::kPut;
+  return seen.action == kv::Action::kPut;
 }
 
 class HandleTest : public ::testing::Test {

@@ -133,7 +133,7 @@ TEST_F(ScanTest, FollowsLeadersAndTriesAgain) {
   cluster_.SetLeader(raft::GroupId(0), 3);
   cluster_.SetLeader(raft::GroupId(1), 8);
   cluster_.SetScript([n = 0](const Seen& seen) mutable {
-    if (seen.kind != v1::Operation::kScan) return Reaction{};
+    if (seen.action != kv::Action::kScan) return Reaction{};
     switch (++n % 4) {
       case 0:
         return Reaction{Reaction::kDrop, {}};
@@ -148,7 +148,7 @@ TEST_F(ScanTest, FollowsLeadersAndTriesAgain) {
 
 TEST_F(ScanTest, AnErrorLeavesTheCursorAsItWas) {
   cluster_.SetScript([](const Seen& seen) {
-    return seen.kind == v1::Operation::kScan
+    return seen.action == kv::Action::kScan
                ? ErrorReaction(v1::INVALID_ARGUMENT)
                : Reaction{};
   });

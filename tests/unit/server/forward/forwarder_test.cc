@@ -83,7 +83,7 @@ class ForwarderTest : public ::testing::Test {
     return caller;
   }
   static bool IsAppend(const Seen& seen) {
-    return seen.kind == v1::Operation::kAppend;
+    return seen.action == kv::Action::kAppend;
   }
   // The first append meets this.
   void Once(const Reaction& reaction) {
@@ -167,7 +167,7 @@ TEST_F(ForwarderTest, AGivenIdentityTravelsAsItIs) {
 TEST_F(ForwarderTest, ASettledRefusalOfAGivenIdentityIsTheCallers) {
   cluster_.SetScript([](const Seen&) {
     Reaction reaction = ErrorReaction(v1::WRONG_GROUP);
-    reaction.error.set_settled(true);
+    reaction.error.settled = true;
     return reaction;
   });
   Operation append = Make(label::kAppend, "k", "x");
