@@ -16,7 +16,7 @@ endfunction()
 # The client and its C interface are compiled once. Only the sources that use protobuf
 # messages are compiled for each runtime: kv739_client_core has the lite one, for the
 # shared library, and kv739_client_full the full one, for programs that contain a client.
-file(GLOB message_sources CONFIGURE_DEPENDS link/grpc_map_call.cc link/server_link.cc node_stream.cc wire.cc)
+file(GLOB message_sources CONFIGURE_DEPENDS link/server_link.cc wire.cc)
 file(GLOB admin_sources CONFIGURE_DEPENDS admin/*.cc)
 file(GLOB api_sources CONFIGURE_DEPENDS api/*.cc)
 file(GLOB client_sources CONFIGURE_DEPENDS *.cc coordination/*.cc link/*.cc)

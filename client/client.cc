@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/fork.h"
+#include "client/link/send_gate.h"
 #include "client/now.h"
 #include "kv/base/thread.h"
 
@@ -25,8 +26,8 @@ constexpr Instant kLongTick = 50 * kMillisecond;
 constexpr Instant kHeldUp = 10 * kMillisecond;
 // Between two looks of who stands in for it.
 constexpr Instant kStandInPause = 1 * kMillisecond;
-// The same while it sleeps. Connections and calls to operators' services have
-// timers of gRPC's then, too.
+// The same while it sleeps. Calls to operators' services have timers of gRPC's
+// then, too.
 constexpr std::chrono::seconds kIdleLook(1);
 // Lines for the program's log that may wait for it; more are left out.
 constexpr int kMaxLogLines = 256;
@@ -393,14 +394,9 @@ Link* Client::LinkTo(NodeIndex node) {
   return link.get();
 }
 
-GrpcQueue* Client::Grpc() {
-  const std::lock_guard lock(grpc_mutex_);
-  if (grpc_ == nullptr) grpc_ = std::make_unique<GrpcQueue>();
-  return grpc_.get();
-}
-
 std::shared_ptr<GrpcSecurity> Client::StartGrpc() {
-  Grpc();  // whose clock is looked at from now on
+  const std::lock_guard lock(grpc_mutex_);
+  if (!grpc_) grpc_.emplace();  // whose clock is looked at from now on
   return grpc_security_;
 }
 
@@ -499,7 +495,7 @@ void Client::Watch() {
 // gRPC's waits depend on the time of day.
 void Client::LookAtClock() {
   const std::lock_guard lock(grpc_mutex_);
-  if (grpc_ != nullptr && !grpc_ends_) grpc_->LookAtClock();
+  if (grpc_) clock_.Look();
 }
 
 void Client::StandIn() {
@@ -547,15 +543,8 @@ void Client::Finish() {
   Perform(std::move(effects));
   resolver_.Stop();
   for (Link* link : Links()) link->Stop();
-  // A thread may be about to send, and gRPC owes answers.
+  // A thread may be about to send.
   while (!Quiet()) loop_.Wait(kTickMs);
-  GrpcQueue* grpc = nullptr;
-  {
-    const std::lock_guard lock(grpc_mutex_);
-    grpc = grpc_.get();
-    grpc_ends_ = true;
-  }
-  if (grpc != nullptr) grpc->End();
   {
     const std::lock_guard lock(mutex_);
     ended_ = true;
@@ -623,7 +612,7 @@ std::optional<raft::GroupId> Client::FirstGroup(NodeIndex node) {
   return engine_.FirstGroup(node);
 }
 
-void Client::OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
+void Client::OnHello(NodeIndex node, kv::ClusterIdentity cluster,
                      std::optional<raft::GroupId> group,
                      const std::string& leader) {
   TellEngine([&](Engine& engine) {

@@ -16,8 +16,7 @@
 // callback that takes long: it lets time pass, and takes answers to calls that
 // wait. Callbacks are the reply thread's alone.
 //
-// gRPC is in use for servers that are too old for links, and for what operators
-// ask, from the first time on.
+// gRPC is in use for what operators ask, from the first time on.
 #ifndef KV739_CLIENT_CLIENT_H_
 #define KV739_CLIENT_CLIENT_H_
 
@@ -28,6 +27,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <thread>
@@ -38,7 +38,6 @@
 #include "client/engine.h"
 #include "client/fork.h"
 #include "client/link/dns_refresh.h"
-#include "client/link/grpc_queue.h"
 #include "client/link/server_link.h"
 #include "client/link/socket_loop.h"
 #include "client/open_calls.h"
@@ -47,6 +46,7 @@
 #include "client/wake_up.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/net/address_resolver.h"
+#include "proto/grpc_clock.h"
 #include "proto/grpc_tls.h"
 
 namespace kv739::client {
@@ -163,7 +163,7 @@ class Client final : public Runtime, private Link::Owner {
   // `from`: the address of the server that gave it.
   void LearnMap(kv::ClusterMap map, const std::string& from);
   // None until it has adopted one.
-  std::optional<kv::ClusterIdentity> Cluster() override;
+  std::optional<kv::ClusterIdentity> Cluster();
   // As in Engine.
   void AdoptIfNew(const kv::ClusterIdentity& cluster);
   bool IsConnected(absl::string_view address);
@@ -241,7 +241,6 @@ class Client final : public Runtime, private Link::Owner {
   std::vector<Link*> Links() ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Link::Owner.
-  GrpcQueue* Grpc() override ABSL_LOCKS_EXCLUDED(grpc_mutex_);
   size_t Waiting(NodeIndex node) override;
   std::vector<Outgoing> TakeBatch(NodeIndex node) override;
   void OnConnected(NodeIndex node) override;
@@ -254,7 +253,7 @@ class Client final : public Runtime, private Link::Owner {
   void OnMap(std::unique_ptr<kv::ClusterMap> map,
              const std::string& name) override;
   std::optional<raft::GroupId> FirstGroup(NodeIndex node) override;
-  void OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
+  void OnHello(NodeIndex node, kv::ClusterIdentity cluster,
                std::optional<raft::GroupId> group,
                const std::string& leader) override;
 
@@ -266,8 +265,8 @@ class Client final : public Runtime, private Link::Owner {
   AddressResolver resolver_;
   const std::shared_ptr<GrpcSecurity> grpc_security_;
   std::mutex grpc_mutex_;  // of no other is taken while it is held
-  std::unique_ptr<GrpcQueue> grpc_ ABSL_GUARDED_BY(grpc_mutex_);
-  bool grpc_ends_ ABSL_GUARDED_BY(grpc_mutex_) = false;
+  std::optional<NetworkUse> grpc_ ABSL_GUARDED_BY(grpc_mutex_);
+  ClockWatch clock_ ABSL_GUARDED_BY(grpc_mutex_);
 
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   std::mutex mutex_;

@@ -149,9 +149,7 @@ class Engine {
   // Operations that have not been taken.
   size_t Waiting(NodeIndex node);
   // A new connection to the node is open, and nothing was taken for it yet.
-  // `cluster` is none if the server is too old to send a hello.
-  void OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
-               Instant now);
+  void OnHello(NodeIndex node, kv::ClusterIdentity cluster, Instant now);
   // Whether requests for the server of that address have a connection.
   bool IsConnected(absl::string_view address);
   // The group of the first operation that has not been taken.

@@ -58,16 +58,14 @@ bool Engine::AvoidsStranger(const OperationPtr& operation, NodeIndex node) {
   return true;
 }
 
-void Engine::OnHello(NodeIndex node, std::optional<kv::ClusterIdentity> cluster,
-                     Instant now) {
+void Engine::OnHello(NodeIndex node, kv::ClusterIdentity cluster, Instant now) {
   now_ = now;
   NodeQueue& queue = QueueOf(node);
   queue.cluster = cluster;
   queue.recheck_at = now + kLastBackoff;
-  if (!router_.cluster() && cluster &&
-      std::ranges::count(router_.sources(), node) > 0) {
+  if (!router_.cluster() && std::ranges::count(router_.sources(), node) > 0) {
     if (vote_.empty()) vote_began_ = now;
-    vote_.Add(router_.AddressOf(node), *cluster);
+    vote_.Add(router_.AddressOf(node), cluster);
   }
   CountVote(node);
   TurnAwayIfStranger(node);

@@ -1,7 +1,9 @@
 #include "client/fork.h"
 
 #include <grpc/grpc.h>
+#include <grpc/support/log.h>
 #include <pthread.h>
+#include <stdlib.h>
 
 #include <atomic>
 #include <chrono>
@@ -52,7 +54,16 @@ void InChild() {
 
 NetworkUse::NetworkUse() {
   users.fetch_add(1);
-  if (grpc_is_initialized() == 0) grpc_is_ours = true;
+  if (grpc_is_initialized() == 0) {
+    grpc_is_ours = true;
+    // gRPC writes to stderr on its own. That log is the process's: a program
+    // that has used gRPC before, or has set GRPC_VERBOSITY, keeps it as it is;
+    // any other may switch it on again with gpr_set_log_verbosity().
+    if (getenv("GRPC_VERBOSITY") == nullptr) {
+      gpr_set_log_verbosity(
+          static_cast<gpr_log_severity>(GPR_LOG_SEVERITY_ERROR + 1));
+    }
+  }
   grpc_init();
 }
 

@@ -1,62 +1,11 @@
 #include "client/wire.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
-
-#include "kv/base/invariant.h"
-#include "kv/request/frames.h"
-#include "proto/item_codec.h"
+#include <vector>
 
 namespace kv739::client {
 namespace {
-
-void FillId(const Outgoing& out, v1::WriteId* id) {
-  id->set_session(out.identity.session);
-  id->set_sequence(out.identity.sequence);
-  id->set_floor(out.floor);
-}
-
-void FillOperation(const Outgoing& out, v1::Operation* message) {
-  const kv::Request& request = out.operation->request;
-  KV739_KV_CHECK(kv::FitsOperationsFrame(request),
-                 "a new action for an old server");
-  message->set_tag(out.tag);
-  const auto fill_write = [&](auto* write) {
-    write->set_key(request.key);
-    FillId(out, write->mutable_id());
-    return write;
-  };
-  const kv::Version expected = request.options.Get(kv::Option::kIfVersion);
-  if (request.action == kv::Action::kGet) {
-    message->mutable_get()->set_key(request.key);
-    if (request.stale) message->mutable_get()->set_consistency(v1::STALE);
-  } else if (request.action == kv::Action::kOpenSession) {
-    message->mutable_open_session()->set_group(request.group.value());
-  } else if (request.IsScan()) {
-    v1::ScanRequest* scan = message->mutable_scan();
-    scan->set_slot(request.scan->slot);
-    scan->set_from(request.scan->from);
-    scan->set_prefix(request.scan->prefix);
-    scan->set_max_keys(request.scan->max_keys);
-    scan->set_max_bytes(request.scan->max_bytes);
-    scan->set_keys_only(request.scan->keys_only);
-    if (request.stale) scan->set_consistency(v1::STALE);
-  } else if (request.action == kv::Action::kAppend) {
-    fill_write(message->mutable_append())->set_value(request.value);
-  } else if (request.action == kv::Action::kDelete && request.IsConditional()) {
-    fill_write(message->mutable_compare_and_delete())
-        ->set_expected_version(expected);
-  } else if (request.action == kv::Action::kDelete) {
-    fill_write(message->mutable_delete_());
-  } else if (request.IsConditional()) {
-    fill_write(message->mutable_compare_and_swap())->set_value(request.value);
-    message->mutable_compare_and_swap()->set_expected_version(expected);
-  } else {
-    fill_write(message->mutable_put())->set_value(request.value);
-    message->mutable_put()->set_blind(request.IsBlind());
-  }
-}
 
 // A newer server may know states that are unknown here: it has not left then.
 kv::NodeState StateOf(v1::NodeState state) {
@@ -77,32 +26,6 @@ std::vector<raft::NodeId> SortedNodeIds(
   return nodes;
 }
 
-std::shared_ptr<kv::ScanPage> TakePage(v1::ScanResponse* scan) {
-  auto page = std::make_shared<kv::ScanPage>();
-  page->entries.reserve(scan->entries_size());
-  for (v1::ScanResponse::Entry& entry : *scan->mutable_entries()) {
-    page->bytes += entry.key().size() + entry.value().size();
-    page->entries.push_back(
-        {DecodeItem(&entry), std::move(*entry.mutable_key())});
-  }
-  page->more = scan->more();
-  if (!page->more) return page;
-  page->next_slot = scan->next_slot();
-  page->next_from = std::move(*scan->mutable_next_from());
-  return page;
-}
-
-void TakeError(v1::Error* error, kv::Result* answer) {
-  answer->code = kv::CodeFromWire(error->code());
-  answer->message = std::move(*error->mutable_message());
-  if (answer->message.empty()) {
-    answer->message = "error " + std::to_string(error->code());
-  }
-  answer->leader = std::move(*error->mutable_leader());
-  answer->map_epoch = error->map_epoch();
-  answer->settled = error->settled();
-}
-
 // A prefix that the server has withheld is empty.
 kv::Namespaces NamespacesOf(const v1::GetMapResponse& message) {
   kv::Namespaces all;
@@ -120,56 +43,6 @@ kv::Namespaces NamespacesOf(const v1::GetMapResponse& message) {
 }
 
 }  // namespace
-
-void FillBatch(const std::vector<Outgoing>& batch,
-               v1::OperationBatch* message) {
-  message->Clear();
-  message->set_follows_slot_function(true);
-  for (const Outgoing& out : batch) {
-    FillOperation(out, message->add_operations());
-  }
-}
-
-std::vector<kv::Result> TakeAnswers(v1::ResultBatch* message) {
-  std::vector<kv::Result> answers;
-  answers.reserve(message->results_size());
-  for (v1::OperationResult& result : *message->mutable_results()) {
-    kv::Result& answer = answers.emplace_back();
-    answer.tag = result.tag();
-    if (result.has_error() && result.error().code() != v1::OK) {
-      TakeError(result.mutable_error(), &answer);
-      continue;
-    }
-    switch (result.kind_case()) {
-      case v1::OperationResult::kGet:
-        answer.found = result.get().found();
-        answer.item() = DecodeItem(result.mutable_get());
-        break;
-      case v1::OperationResult::kWrite: {
-        v1::WriteResponse* write = result.mutable_write();
-        answer.found = write->existed();
-        answer.swapped = write->swapped();
-        answer.version = write->version();
-        answer.value = std::move(*write->mutable_old_value());
-        if (write->hash()) answer.type = kv::ValueType::kHash;
-        break;
-      }
-      case v1::OperationResult::kOpenSession:
-        answer.session = result.open_session().session();
-        break;
-      case v1::OperationResult::kScan:
-        answer.page = TakePage(result.mutable_scan());
-        break;
-      case v1::OperationResult::kExecute:  // never asked for
-      case v1::OperationResult::kTxn:
-      case v1::OperationResult::KIND_NOT_SET:
-        answer.code = kv::Code::kUnknown;
-        answer.message = "the response contains no result";
-        break;
-    }
-  }
-  return answers;
-}
 
 std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
   auto map = std::make_unique<kv::ClusterMap>();

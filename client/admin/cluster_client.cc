@@ -1,6 +1,9 @@
 #include "client/admin/cluster_client.h"
 
 #include <grpc/grpc_security_constants.h>
+#include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/impl/codegen/proto_utils.h>
+#include <grpcpp/support/async_unary_call.h>
 
 #include <algorithm>
 #include <chrono>
@@ -10,7 +13,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "client/admin/steady_time.h"
-#include "client/link/grpc_call.h"
 #include "client/link/rejection.h"
 #include "kv/base/types.h"
 #include "kv/cluster/server_spelling.h"
@@ -42,7 +44,7 @@ std::string MethodOf(const Message& request) {
       absl::StripSuffix(absl::StripPrefix(type, "kv739.v1."), "Request"));
 }
 
-grpc::ChannelArguments UnpolledArguments() {
+grpc::ChannelArguments ChannelSettings() {
   grpc::ChannelArguments arguments;
   // A server that comes back is seen at once, not after a long back-off.
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
@@ -217,8 +219,7 @@ std::shared_ptr<grpc::Channel> ClusterClient::ChannelTo(
   const std::string& name = ReachedAs(address);
   std::shared_ptr<grpc::Channel>& channel = channels_[name];
   if (channel == nullptr) {
-    channel = OpenChannel(name, security_->For(name),
-                          polled_.value_or(UnpolledArguments()));
+    channel = OpenChannel(name, security_->For(name), ChannelSettings());
   } else if (channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
     // gRPC's own pause does not end while its timers rest (proto/grpc_clock.h).
     grpc::experimental::ChannelResetConnectionBackoff(channel.get());
@@ -261,8 +262,11 @@ void ClusterClient::Attempt(const std::vector<Rpc*>& calls,
     if (options.requester != nullptr) {
       call.context.AddMetadata(kRequesterMetadata, *options.requester);
     }
-    call.reader = client::Begin<Message>(call.channel, MethodOf(*rpc.request),
-                                         &call.context, *rpc.request, &queue);
+    // The generated stubs take the compiler longer than this library.
+    call.reader = grpc::TemplatedGenericStub<Message, Message>(call.channel)
+                      .PrepareUnaryCall(&call.context, MethodOf(*rpc.request),
+                                        *rpc.request, &queue);
+    call.reader->StartCall();
     call.reader->Finish(rpc.response, &call.status, &call);
     const std::lock_guard lock(mutex_);
     open_.insert(&call.context);
@@ -301,8 +305,8 @@ std::vector<Rpc*> ClusterClient::HandleConnectionFailures(
     const bool reads = ServiceOf(*rpc->request) != "Admin";
     if (first) server->second = reads && security_->Failed(name);
     // A server that sends its clients away may refuse a single connection.
-    if (server->second || (reads && !polled_.has_value())) again.push_back(rpc);
-    if (server->second || !polled_.has_value()) channels_.erase(name);
+    if (server->second || reads) again.push_back(rpc);
+    channels_.erase(name);
   }
   return again;
 }

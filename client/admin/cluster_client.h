@@ -105,19 +105,14 @@ struct CallOptions {
 
 class ClusterClient {
  public:
-  // A process that always polls gRPC passes the arguments of its channels as
-  // `polled`. Its channels can reconnect; others are replaced when they fail.
   explicit ClusterClient(
       kv::ClusterFile file,
-      std::shared_ptr<GrpcSecurity> security = std::make_shared<GrpcSecurity>(),
-      std::optional<grpc::ChannelArguments> polled = std::nullopt)
-      : file_(std::move(file)),
-        security_(std::move(security)),
-        polled_(std::move(polled)) {}
+      std::shared_ptr<GrpcSecurity> security = std::make_shared<GrpcSecurity>())
+      : file_(std::move(file)), security_(std::move(security)) {}
 
   // Makes the calls concurrently; none is forwarded. A status, map or scan
-  // request that cannot connect is retried once: with the other choice where
-  // TLS is only preferred, and otherwise unless the channels are polled.
+  // request that cannot connect is retried once, with the other choice where
+  // TLS is only preferred.
   void CallAll(std::vector<Rpc>* calls, const CallOptions& options);
   template <typename Response>
   absl::StatusOr<Response> Call(const std::string& address,
@@ -213,7 +208,6 @@ class ClusterClient {
   std::optional<kv::DnsName> dns_;
   bool retries_slow_servers_ = false;
   const std::shared_ptr<GrpcSecurity> security_;
-  const std::optional<grpc::ChannelArguments> polled_;
   std::mutex mutex_;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_
       ABSL_GUARDED_BY(mutex_);

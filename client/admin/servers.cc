@@ -6,7 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/link/rejection.h"
-#include "client/node_stream.h"
 #include "client/wire.h"
 #include "kv/cluster/server_spelling.h"
 #include "kv/cluster/supervisor_protocol.h"
@@ -40,7 +39,7 @@ std::vector<admin::Rpc> Broadcast(Servers* servers,
 
 Servers::Servers(Client* client, int timeout_ms)
     : client_(client),
-      cluster_({}, client->StartGrpc(), ChannelSettings()),
+      cluster_({}, client->StartGrpc()),
       map_(client->KnownMap()),
       timeout_ms_(timeout_ms),
       deadline_(admin::SteadyNow() + absl::Milliseconds(timeout_ms)) {

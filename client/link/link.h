@@ -7,18 +7,24 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
-#include "client/node_stream.h"
+#include "client/engine.h"
 #include "kv/cluster/cluster_map.h"
 
 namespace kv739::client {
 
 class Link {
  public:
-  class Owner : public StreamOwner {
+  class Owner {
    public:
-    // Made at the first call. Lives until the client has ended.
-    virtual GrpcQueue* Grpc() = 0;
+    virtual ~Owner() = default;
+    virtual std::vector<Outgoing> TakeBatch(NodeIndex node) = 0;
+    // Operations that the next batch would have.
+    virtual size_t Waiting(NodeIndex node) = 0;
+    virtual void OnConnected(NodeIndex node) = 0;
+    virtual void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
+                           uint64_t map_epoch) = 0;
     // nullptr: the server did not give one. `name`: what it calls itself, where
     // the map does not have the address that it is reached at.
     virtual void OnMap(std::unique_ptr<kv::ClusterMap> map,
@@ -26,8 +32,7 @@ class Link {
     // Returns the group whose leader the client's hello asks for.
     virtual std::optional<raft::GroupId> FirstGroup(NodeIndex node) = 0;
     // As Engine::OnHello(), and Engine::OnOtherLeader() if there is a `leader`.
-    virtual void OnHello(NodeIndex node,
-                         std::optional<kv::ClusterIdentity> cluster,
+    virtual void OnHello(NodeIndex node, kv::ClusterIdentity cluster,
                          std::optional<raft::GroupId> group,
                          const std::string& leader) = 0;
     // These read and update the engine's record of the server's health.
@@ -35,9 +40,6 @@ class Link {
     virtual void OnHandshake(NodeIndex node) = 0;
     virtual void OnFailure(NodeIndex node, LinkFailure failure,
                            const std::string& why) = 0;
-    void OnBroken(NodeIndex node, const std::string& why) final {
-      OnFailure(node, LinkFailure::kLost, why);
-    }
   };
 
   // Nothing may be open.

@@ -11,20 +11,20 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/fork.h"
 #include "client/link/frame_codec.h"
-#include "client/link/grpc_map_call.h"
 #include "client/link/send_gate.h"
 #include "client/now.h"
 #include "client/wire.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/net/frame.h"
 #include "kv/net/frame_writer.h"
+#include "kv739/v1/kv.pb.h"
 #include "kv739/version.h"
 
 namespace kv739::client {
 namespace {
 
+constexpr int kConnectTimeoutMs = 1000;
 constexpr Instant kConnectTimeout = kConnectTimeoutMs * kMillisecond;
 // Repeating a slow TLS handshake would add to the load that slows it. So it
 // continues for this many timeouts, each of which only sends requests
@@ -120,7 +120,6 @@ struct ServerLink::Connection : SendGate {
   State closed_in = kResolving;
   LinkFailure failure = LinkFailure::kLost;
   std::string why;
-  bool no_frames = false;  // the server does not know them
 
   // Of the thread that connects, then only read.
   ServerHealth health;  // when the attempt began
@@ -173,11 +172,7 @@ void ServerLink::Pump(bool hold) {
     ConnectionPtr connection;
     std::unique_lock lock(mutex_);
     if (stopped_) return;
-    if (NodeStream* const grpc = Grpc()) {
-      lock.unlock();
-      return hold ? grpc->Pump() : grpc->PumpHeld();
-    }
-    if (carrier_ == Carrier::kNone) {
+    if (!has_connection_) {
       connection = NewConnection();
       lock.unlock();
       return Connect(connection);
@@ -263,7 +258,7 @@ void ServerLink::Tick(Instant now) {
   bool map_late = false;
   {
     const std::lock_guard lock(mutex_);
-    held = connection_ ? connection_->held : carrier_ == Carrier::kGrpc;
+    held = connection_ != nullptr && connection_->held;
     map_late = now >= map_by_;
     if (map_late) map_by_ = kNever;
   }
@@ -320,24 +315,13 @@ void ServerLink::CheckDeadline(Connection* connection, Instant now) {
 // ---- the map ----
 
 void ServerLink::AskMap(Instant now) {
-  std::unique_lock lock(mutex_);
-  if (stopped_) return;
-  if (Grpc() == nullptr) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (stopped_) return;
     asks_map_ = true;
     map_by_ = now + kMapTimeout;
-    lock.unlock();
-    return Pump(false);
   }
-  map_call_ = std::make_unique<GrpcMapCall>(
-      address_, grpc_->channel(), owner_->Grpc()->queue(), [this] {
-        std::unique_lock inner(mutex_);
-        const std::unique_ptr<GrpcMapCall> done = std::move(map_call_);
-        inner.unlock();
-        owner_->OnMap(done->TakeMap(), done->name());
-      });
-  GrpcMapCall* const call = map_call_.get();
-  lock.unlock();
-  call->Start();
+  Pump(false);
 }
 
 // ---- the beginning ----
@@ -346,7 +330,7 @@ ServerLink::ConnectionPtr ServerLink::NewConnection() {
   connection_ = ConnectionPtr(new Connection, [this](Connection* ended) {
     OnEnded(std::unique_ptr<Connection>(ended));
   });
-  carrier_ = Carrier::kFrames;
+  has_connection_ = true;
   return connection_;
 }
 
@@ -359,7 +343,7 @@ void ServerLink::ConnectAhead() {
   ConnectionPtr connection;
   {
     const std::lock_guard lock(mutex_);
-    if (stopped_ || carrier_ != Carrier::kNone) return;
+    if (stopped_ || has_connection_) return;
     connection = NewConnection();
     connection->spare = true;
   }
@@ -593,7 +577,6 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
       const std::lock_guard lock(mutex_);
       connection->Enter(kOpen,
                         connection->spare ? Now() + kSpareLifetime : kNever);
-      if (grpc_ != nullptr) grpc_->OnFramesWork();
     }
     Pump();
     owner_->OnConnected(node_);
@@ -630,17 +613,14 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
   } else if (absl::IsFailedPrecondition(arrived.status)) {
     CloseAsRejected(connection, RejectedByServer(*connection), why);
   } else {
-    // gRPC ends a connection that begins with what it does not know. A server
-    // with TLS knows frames.
-    Close(connection, why, LinkFailure::kDropped,
-          /*no_frames=*/!connection->stream.has_tls());
+    Close(connection, why);
   }
 }
 
 // ---- the end ----
 
 void ServerLink::Close(Connection* connection, absl::string_view why,
-                       LinkFailure failure, bool no_frames) {
+                       LinkFailure failure) {
   int fd = -1;
   {
     const std::lock_guard lock(mutex_);
@@ -652,7 +632,6 @@ void ServerLink::Close(Connection* connection, absl::string_view why,
                           : state >= kOpen       ? LinkFailure::kLost
                                                  : failure;
     connection->why = std::string(why);
-    connection->no_frames = no_frames;
     fd = connection->stream.fd();
     connection_.reset();  // The caller holds another pointer.
   }
@@ -683,17 +662,12 @@ void ServerLink::OnEnded(std::unique_ptr<Connection> ended) {
   // The owner is not told if nothing was lost. But it awaits the outcome of a
   // spare connection, which was opened for a hello.
   const bool quiet =
-      ended->IsIdle() &&
-      (ended->closed_in == kDraining ||
-       (ended->spare && (ended->closed_in == kOpen || ended->no_frames)));
-  if (ended->no_frames) {
-    owner_->OnHello(node_, std::nullopt, std::nullopt, "");
-    if (!quiet && !GrpcIsInherited() && UseGrpc()) return;
-  }
+      ended->IsIdle() && (ended->closed_in == kDraining ||
+                          (ended->spare && ended->closed_in == kOpen));
   bool map_due = false;
   {
     const std::lock_guard lock(mutex_);
-    carrier_ = Carrier::kNone;
+    has_connection_ = false;
     asks_map_ = false;
     map_due = std::exchange(map_by_, kNever) != kNever;
     if (security_->prefer && !quiet &&
@@ -727,50 +701,16 @@ void ServerLink::CloseQuietly(bool only_if_unused) {
 }
 
 void ServerLink::Stop() {
-  NodeStream* grpc = nullptr;
   {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
-    grpc = grpc_.get();
-    if (map_call_ != nullptr) map_call_->Cancel();
   }
-  if (grpc != nullptr) grpc->Stop();
   if (const auto connection = Current()) Close(connection.get(), kEnded);
 }
 
 bool ServerLink::IsOpen() {
   const std::lock_guard lock(mutex_);
-  return carrier_ == Carrier::kFrames || map_call_ != nullptr ||
-         (grpc_ != nullptr && grpc_->HasCall());
-}
-
-// ---- servers without frames ----
-
-NodeStream* ServerLink::Grpc() {
-  if (carrier_ == Carrier::kGrpc && !grpc_->HasCall()) {
-    carrier_ = Carrier::kNone;
-  }
-  return carrier_ >= Carrier::kStartingGrpc ? grpc_.get() : nullptr;
-}
-
-bool ServerLink::UseGrpc() {
-  GrpcQueue* const queue = owner_->Grpc();
-  std::unique_lock lock(mutex_);
-  if (stopped_) return false;
-  if (grpc_ == nullptr) {
-    grpc_ =
-        std::make_unique<NodeStream>(node_, address_, owner_, queue->queue());
-  }
-  carrier_ = Carrier::kStartingGrpc;
-  asks_map_ = false;
-  const bool ask_map = std::exchange(map_by_, kNever) != kNever;
-  NodeStream* const grpc = grpc_.get();
-  lock.unlock();
-  grpc->Pump();
-  if (ask_map) AskMap(Now());  // by gRPC, even if the stream has failed by now
-  lock.lock();
-  carrier_ = Carrier::kGrpc;
-  return true;
+  return has_connection_;
 }
 
 }  // namespace kv739::client

@@ -1,7 +1,6 @@
 // One server as a client sees it: a connection that carries frames
 // (docs/internals/client_protocol.md), opened at the first need and again after
-// it broke. A server that is too old for them answers as gRPC does; it is
-// talked to by gRPC until that stream breaks, and then frames are tried again.
+// it broke.
 //
 // Threads: any. At most one message is being sent at a time: who finds the
 // connection idle sends, who does not leaves a note. One thread at a time takes
@@ -25,15 +24,12 @@
 #include "client/link/link.h"
 #include "client/link/rejection.h"
 #include "client/link/socket_loop.h"
-#include "client/node_stream.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/net/address_resolver.h"
 #include "kv/net/frame.h"
 #include "kv/net/tls.h"
 
 namespace kv739::client {
-
-class GrpcMapCall;
 
 class ServerLink final : public Link, private SocketLoop::Watcher {
  public:
@@ -76,9 +72,6 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
     kDraining,  // It sends nothing more, and waits for its answers.
     kClosed,
   };
-  // Says what carries the requests. kFrames lasts until a closed connection has
-  // ended, so that there is never a second one.
-  enum class Carrier : uint8_t { kNone, kFrames, kStartingGrpc, kGrpc };
 
   void Pump(bool hold);
   // Sends what is waiting; true when there may be more.
@@ -110,8 +103,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   // Closes the connection, which the caller holds. `failure` counts only
   // between the TCP connection and the hello; otherwise the state implies it.
   void Close(Connection* connection, absl::string_view why,
-             LinkFailure failure = LinkFailure::kDropped,
-             bool no_frames = false);
+             LinkFailure failure = LinkFailure::kDropped);
   void CloseAsRejected(Connection* connection, Rejected what,
                        absl::string_view reason);
   void CloseQuietly(bool only_if_unused);
@@ -119,10 +111,6 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   Rejected RejectedByServer(const Connection& connection) const;
   // Runs when the last pointer to the connection has gone.
   void OnEnded(std::unique_ptr<Connection> ended);
-  // By gRPC: the stream, or none while frames are the way.
-  NodeStream* Grpc() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Returns false if the link has stopped.
-  bool UseGrpc();
 
   const NodeIndex node_;
   const std::string address_;
@@ -132,16 +120,14 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   const Security* const security_;
 
   std::mutex mutex_;
-  Carrier carrier_ ABSL_GUARDED_BY(mutex_) = Carrier::kNone;
+  // Lasts until a closed connection has ended, so that there is never a second.
+  bool has_connection_ ABSL_GUARDED_BY(mutex_) = false;
   ConnectionPtr connection_ ABSL_GUARDED_BY(mutex_);  // null once it is closed
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   // Where TLS is preferred: how it is tried next.
   bool with_tls_ ABSL_GUARDED_BY(mutex_);
   bool asks_map_ ABSL_GUARDED_BY(mutex_) = false;    // in the next message
   Instant map_by_ ABSL_GUARDED_BY(mutex_) = kNever;  // when the map is due
-  // Made for a server without frames, and kept.
-  std::unique_ptr<NodeStream> grpc_ ABSL_GUARDED_BY(mutex_);
-  std::unique_ptr<GrpcMapCall> map_call_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kv739::client

@@ -71,7 +71,7 @@ void ClientConnection::BeginStop() {
 }
 
 void ClientConnection::SendAway() {
-  if (!greeted_) return;  // its client would take the server for an older one
+  if (!greeted_) return;  // a client of 0.6.0 would fall back to gRPC
   {
     const std::lock_guard lock(mutex_);
     sent_away_ = true;
