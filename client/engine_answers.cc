@@ -190,10 +190,7 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
                        const WriteIdentity& identity, kv::Result answer) {
   Note(operation.get(), node,
        absl::StrCat(router_.AddressOf(node), ": ", answer.message));
-  operation->last_subcode =
-      answer.subcode != kv::Subcode::kNone
-          ? answer.subcode
-          : kv::SubcodeOfReleasedServer(answer.code, answer.message);
+  operation->last_subcode = answer.subcode;
   switch (answer.code) {
     case kv::Code::kNotLeader: {
       const bool named =

@@ -79,8 +79,7 @@ void CopyResult(const InFlight& call, absl::Duration timeout, Rpc* rpc) {
   rpc->stranger = trailers.contains(kClusterMetadata);
   rpc->subcode = trailers.contains(kNotStartedMetadata)
                      ? kv::Subcode::kNotStarted
-                     : kv::SubcodeOfReleasedServer(kv::Code::kUnavailable,
-                                                   rpc->status.message());
+                     : kv::Subcode::kNone;
 }
 
 // A server that is down cannot say that the file calls it otherwise. A line

@@ -8,12 +8,11 @@
 namespace kv739::client {
 namespace {
 
-kv::Attempt AttemptOf(const Outgoing& out, Instant now, uint32_t server_level) {
+kv::Attempt AttemptOf(const Outgoing& out, Instant now) {
   kv::Attempt attempt{.tag = out.tag,
                       .session = out.identity.session,
                       .sequence = out.identity.sequence,
                       .floor = out.floor,
-                      .omits_extension = server_level < kv::kCollectionLevel,
                       .settles = out.settles};
   if (out.deadline != kNever) {
     // Rounded up: the server must not give up before the caller does.
@@ -22,8 +21,7 @@ kv::Attempt AttemptOf(const Outgoing& out, Instant now, uint32_t server_level) {
   }
   if (out.operation->requester != nullptr) {
     attempt.requester = *out.operation->requester;
-    attempt.requester_session =
-        out.operation->NamesCaller() && server_level >= kv::kGenerationLevel;
+    attempt.requester_session = out.operation->NamesCaller();
   }
   return attempt;
 }
@@ -36,10 +34,7 @@ std::vector<kv::Result> RemoveUnsupported(uint32_t server_level,
   if (server_level >= kv::kFeatureLevel) return results;
   std::erase_if(*batch, [&](const Outgoing& out) {
     const kv::Request& request = out.operation->request;
-    if (kv::FitsOperationsFrame(request) ||
-        server_level >= std::max(request.level(), kv::kRequestLevel)) {
-      return false;
-    }
+    if (server_level >= request.level()) return false;
     results.push_back(kv::Failure(
         kv::Code::kUnsupported,
         absl::StrCat(kv::NeedsLevel(request),
@@ -51,18 +46,13 @@ std::vector<kv::Result> RemoveUnsupported(uint32_t server_level,
   return results;
 }
 
-FrameType EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                           std::string* payload, uint32_t server_level) {
-  const FrameType type = server_level >= kv::kRequestLevel
-                             ? FrameType::kRequests
-                             : FrameType::kOperations;
+void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
+                      std::string* payload) {
   payload->clear();
   kv::AppendVarint(payload, batch.size());
   for (const Outgoing& out : batch) {
-    kv::AppendRequest(type, out.operation->request,
-                      AttemptOf(out, now, server_level), payload);
+    kv::AppendRequest(out.operation->request, AttemptOf(out, now), payload);
   }
-  return type;
 }
 
 bool DecodeAnswers(absl::string_view payload,

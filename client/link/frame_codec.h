@@ -8,7 +8,6 @@
 
 #include "absl/strings/string_view.h"
 #include "client/engine.h"
-#include "kv/net/frame.h"
 
 namespace kv739::client {
 
@@ -16,9 +15,9 @@ namespace kv739::client {
 // results. `server_level` is the feature level in the server's hello.
 std::vector<kv::Result> RemoveUnsupported(uint32_t server_level,
                                           std::vector<Outgoing>* batch);
-// Replaces what is in `payload`, reusing its memory, and returns its type.
-FrameType EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                           std::string* payload, uint32_t server_level = 0);
+// Replaces what is in `payload`, reusing its memory.
+void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
+                      std::string* payload);
 // Adds to `answers`. False, and nothing is added, when the payload is
 // malformed.
 bool DecodeAnswers(absl::string_view payload, std::vector<kv::Result>* answers);

@@ -203,11 +203,9 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
       connection->Need();
       connection->OnSent(batch);
     }
-    sent =
-        Send(connection,
-             EncodeOperations(batch, Now(), connection->writer.payload()->own(),
-                              connection->server_level),
-             std::ranges::any_of(batch, &Outgoing::overloaded));
+    EncodeOperations(batch, Now(), connection->writer.payload()->own());
+    sent = Send(connection, FrameType::kRequests,
+                std::ranges::any_of(batch, &Outgoing::overloaded));
   }
   if (!sent) return false;  // SendRest() continues
   const std::lock_guard lock(mutex_);
@@ -538,6 +536,11 @@ absl::Status ServerLink::OnFrame(Connection* connection, const Frame& frame,
       if (!hello.ParseFromArray(frame.payload.data(), size) ||
           hello.address().empty()) {
         return absl::DataLossError("malformed server greeting");
+      }
+      if (hello.feature_level() < kv::kOldestLevel) {
+        return absl::UnimplementedError(absl::StrCat(
+            "the server is too old for this client: upgrade it to ",
+            kv::kOldestRelease, " or later"));
       }
       connection->server_name = std::move(*hello.mutable_address());
       connection->parser.set_max_payload(kMaxFramePayload);

@@ -59,6 +59,9 @@ Slot TagSlotOf(absl::string_view key);
 //      as they apply a write; a transaction may repeat a write of one key; the
 //      map has a group size; SCRIPT KILL reaches all servers
 inline constexpr uint32_t kFeatureLevel = 14;
+// The previous release, which is the oldest that works beside this one.
+inline constexpr uint32_t kOldestLevel = 14;
+inline constexpr char kOldestRelease[] = "0.6.0";
 inline constexpr uint32_t kGenerationLevel = 2;
 inline constexpr uint32_t kPlanLevel = 3;
 inline constexpr uint32_t kRequestLevel = 4;
@@ -94,12 +97,6 @@ constexpr const char* NameOf(ValueType type) {
   constexpr const char* kNames[] = {"string", "hash", "hash",  "list",
                                     "set",    "zset", "stream"};
   return kNames[static_cast<size_t>(type)];
-}
-// Clients see a type that is newer than their feature level as plain bytes.
-constexpr ValueType TypeForClient(ValueType type, uint32_t level) {
-  return level >= (IsCollection(type) ? kCollectionLevel : kValueTypeLevel)
-             ? type
-             : ValueType::kBytes;
 }
 
 // Stamp of a write: hybrid logical clock, milliseconds since 1970 in the

@@ -40,7 +40,7 @@ uint64_t Checksum(const char* header, uint64_t payload_hash) {
 bool IsType(uint8_t type) {
   return (type >= static_cast<uint8_t>(FrameType::kHello) &&
           type <= static_cast<uint8_t>(FrameType::kRefusal)) ||
-         (type >= static_cast<uint8_t>(FrameType::kOperations) &&
+         (type >= static_cast<uint8_t>(FrameType::kResults) &&
           type <= static_cast<uint8_t>(FrameType::kRequests));
 }
 

@@ -33,11 +33,10 @@ enum class FrameType : uint8_t {  // the numbers are on the wire
   kBatch = 2,    // raft.v1.PeerBatch; empty: only says that we are there
   kRefusal = 3,  // why, for a log; the connection ends
   // Of clients and to them.
-  kOperations = 16,  // kv/request/frames.h
-  kResults = 17,     // the same
-  kAskMap = 18,      // nothing
-  kMap = 19,         // kv739.v1.GetMapResponse
-  kRequests = 20,    // replaces kOperations from feature level 4 on
+  kResults = 17,   // kv/request/frames.h
+  kAskMap = 18,    // nothing
+  kMap = 19,       // kv739.v1.GetMapResponse
+  kRequests = 20,  // kv/request/frames.h
 };
 
 struct Frame {

@@ -117,23 +117,4 @@ bool ReadAnsweredEvent(Reader* in, Version* serial, FeedEvent* out) {
          DecodeFeedEvent(record, out);
 }
 
-std::string FeedForClient(absl::string_view answer, uint32_t client_level) {
-  Reader in(answer);
-  FeedAnswer head;
-  if (!ReadFeedAnswer(&in, &head)) return std::string(answer);
-  std::string out(answer.substr(0, answer.size() - in.rest().size()));
-  std::string record;
-  while (!in.done()) {
-    Version serial = 0;
-    FeedEvent event;
-    if (!ReadAnsweredEvent(&in, &serial, &event)) return std::string(answer);
-    if (event.type == ValueType::kLargeHash) event.type = ValueType::kHash;
-    event.type = TypeForClient(event.type, client_level);
-    record.clear();
-    AppendFeedEvent(event, &record);
-    AppendAnsweredEvent(serial, record, &out);
-  }
-  return out;
-}
-
 }  // namespace kv739::kv

@@ -111,8 +111,6 @@ bool ReadFeedAnswer(Reader* in, FeedAnswer* out);
 void AppendAnsweredEvent(Version serial, absl::string_view record,
                          std::string* out);
 bool ReadAnsweredEvent(Reader* in, Version* serial, FeedEvent* out);
-// An answer and its events as a client of this feature level can read them.
-std::string FeedForClient(absl::string_view answer, uint32_t client_level);
 
 }  // namespace kv739::kv
 

@@ -1,69 +1,35 @@
 #include "kv/request/frames.h"
 
 #include <algorithm>
-#include <iterator>
 #include <memory>
 #include <optional>
 
 #include "absl/functional/function_ref.h"
-#include "kv/request/feed.h"
 #include "kv/request/transaction.h"
 #include "raft/probe.h"
 
 namespace kv739::kv {
 namespace {
 
-// Clients of this feature level get the subcodes of errors.
-constexpr uint32_t kSubcodeLevel = 13;
-
 // Flags of a request.
 constexpr uint8_t kStaleFlag = 1;
-constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys, or a blind write
+constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys
 constexpr uint8_t kRequesterSessionFlag = 4;
 constexpr uint8_t kNarrowFlag =
     8;  // a scan of one slot, or a request for one group
-constexpr uint8_t kRestoreFlag = 16;  // from feature level 6 on
-constexpr uint8_t kAtLeastFlag = 32;  // these two from feature level 8 on
+constexpr uint8_t kRestoreFlag = 16;
+constexpr uint8_t kAtLeastFlag = 32;
 constexpr uint8_t kReverseFlag = 64;
-constexpr uint8_t kExtensionFlag = 128;  // from feature level 11 on
+constexpr uint8_t kExtensionFlag = 128;
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;  // with kSequenceRefused: the session is full
 constexpr uint8_t kSwappedFlag = 2;
 constexpr uint8_t kPageFlag = 4;
 constexpr uint8_t kSettledFlag = 8;
-constexpr uint8_t kDetailsFlag = 16;    // only for clients of feature level 5
+constexpr uint8_t kDetailsFlag = 16;
 constexpr uint8_t kReadFloorFlag = 32;  // only for session reads
 constexpr uint8_t kRangeFlag = 64;
-constexpr uint8_t kTypesFlag = 128;  // only for clients of feature level 9
-
-// The kinds of FrameType::kOperations, numbered from 1.
-struct OperationKind {
-  Action action;
-  bool conditional = false;
-};
-constexpr OperationKind kOperationKinds[] = {
-    {Action::kGet},         {Action::kPut},       {Action::kDelete},
-    {Action::kAppend},      {Action::kPut, true}, {Action::kDelete, true},
-    {Action::kOpenSession}, {Action::kScan},
-};
-
-// 0 if there is none.
-uint8_t OperationKindOf(const Request& request) {
-  if (request.extension != nullptr && request.IsWrite()) return 0;
-  if (request.at_least || (request.options.mask() &
-                           ~MaskOf(Option::kIfVersion, Option::kBlind)) != 0) {
-    return 0;
-  }
-  uint8_t number = 0;
-  for (const OperationKind& kind : kOperationKinds) {
-    ++number;
-    if (kind.action == request.action &&
-        kind.conditional == request.IsConditional()) {
-      return number;
-    }
-  }
-  return 0;
-}
+constexpr uint8_t kTypesFlag = 128;
 
 bool ReadVarint32(Reader* in, uint32_t* out) {
   uint64_t number = 0;
@@ -96,21 +62,14 @@ bool ReadExtension(Reader* in, Request* request) {
   return true;
 }
 
-// The first byte of an item: the number of steps, or the kind.
-bool ReadAction(bool general, uint8_t first, Reader* in, Request* request) {
-  if (general) {
-    uint8_t number = 0;
-    const std::optional<Action> action =
-        first == 1 && in->Byte(&number) ? ActionFromWire(number) : std::nullopt;
-    if (action) request->action = *action;
-    return action && request->options.ReadFrom(in) &&
-           (!request->InView() || in->Varint(&request->group));
-  }
-  if (first == 0 || first > std::size(kOperationKinds)) return false;
-  const OperationKind& kind = kOperationKinds[first - 1];
-  request->action = kind.action;
-  if (kind.conditional) request->options.Set(Option::kIfVersion);
-  return true;
+bool ReadAction(Reader* in, Request* request) {
+  uint8_t steps = 0;
+  uint8_t number = 0;
+  if (!in->Byte(&steps) || steps != 1 || !in->Byte(&number)) return false;
+  const std::optional<Action> action = ActionFromWire(number);
+  if (action) request->action = *action;
+  return action && request->options.ReadFrom(in) &&
+         (!request->InView() || in->Varint(&request->group));
 }
 
 bool ReadScan(uint8_t flags, Reader* in, Request* request) {
@@ -144,21 +103,6 @@ bool ReadForGroup(uint8_t flags, Reader* in, Request* request) {
   request->to_group = (flags & kNarrowFlag) != 0;
   return ReadPayload(in, request) && ReadVarint32(in, &request->wait_ms) &&
          (!request->to_group || in->Varint(&request->group));
-}
-
-// FrameType::kOperations ignores the fields that a kind does not take.
-bool ReadEndOfOperation(uint8_t flags, Reader* in, Request* request) {
-  uint64_t expected = 0;
-  if (!in->Varint(&expected)) return false;
-  if (!request->row().takes_value) request->value.clear();
-  request->stale = false;
-  if (request->IsConditional()) {
-    request->options.Set(Option::kIfVersion, expected);
-  } else if ((request->row().options & MaskOf(Option::kBlind)) != 0 &&
-             (flags & kWithoutValuesFlag) != 0) {
-    request->options.Set(Option::kBlind);
-  }
-  return true;
 }
 
 void AppendPage(const ScanPage& page, std::string* out) {
@@ -232,9 +176,9 @@ bool HasTypes(const Result& result) {
                      : typed(result);
 }
 
-void AppendTypes(const Result& result, uint32_t level, std::string* out) {
+void AppendTypes(const Result& result, std::string* out) {
   const auto append = [&](const Item& item) {
-    out->push_back(static_cast<char>(TypeForClient(item.type, level)));
+    out->push_back(static_cast<char>(item.type));
   };
   if (!result.page) return append(result);
   for (const ScanPage::Entry& entry : result.page->entries) append(entry);
@@ -248,52 +192,26 @@ bool ReadTypes(Reader* in, Result* result) {
                       : read(*result);
 }
 
-// The answers to transactions and watches have types inside.
-void AppendResultValue(const Result& result, uint32_t client_level,
-                       absl::FunctionRef<void()> append_unchanged,
-                       std::string* out) {
-  if (result.transaction != nullptr) {
-    AppendBytes(out,
-                EncodeTransactionAnswer(*result.transaction, client_level));
-  } else if (client_level < kCollectionLevel &&
-             result.label.action == Action::kWatch) {
-    AppendBytes(out, FeedForClient(result.value, client_level));
-  } else {
-    append_unchanged();
-  }
-}
-
 }  // namespace
 
-bool FitsOperationsFrame(const Request& request) {
-  return OperationKindOf(request) != 0;
-}
-
-void AppendRequest(FrameType type, const Request& request,
-                   const Attempt& attempt, std::string* out) {
-  const bool general = type == FrameType::kRequests;
+void AppendRequest(const Request& request, const Attempt& attempt,
+                   std::string* out) {
   const ScanRequest* const scan = request.scan.get();
-  if (general) {
-    out->push_back(1);  // the number of steps
-    out->push_back(static_cast<char>(request.action));
-    request.options.AppendTo(out);
-    if (request.InView()) AppendVarint(out, request.group.value());
-  } else {
-    out->push_back(static_cast<char>(OperationKindOf(request)));
-  }
-  const bool without_values =
-      scan != nullptr ? scan->keys_only : !general && request.IsBlind();
-  const bool extended =
-      general && request.extension != nullptr && !attempt.omits_extension;
+  out->push_back(1);  // the number of steps
+  out->push_back(static_cast<char>(request.action));
+  request.options.AppendTo(out);
+  if (request.InView()) AppendVarint(out, request.group.value());
+  const bool without_values = scan != nullptr && scan->keys_only;
+  const bool extended = request.extension != nullptr;
   const bool narrow = request.to_group || (scan != nullptr && scan->one_slot);
   out->push_back(static_cast<char>(
       (request.stale ? kStaleFlag : 0) | (narrow ? kNarrowFlag : 0) |
       (without_values ? kWithoutValuesFlag : 0) |
-      (general && request.restore != 0 ? kRestoreFlag : 0) |
+      (request.restore != 0 ? kRestoreFlag : 0) |
       (request.at_least ? kAtLeastFlag : 0) | (extended ? kExtensionFlag : 0) |
       (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
       (attempt.requester_session ? kRequesterSessionFlag : 0)));
-  if (general && request.restore != 0) AppendVarint(out, request.restore);
+  if (request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
   if (extended) AppendFields(*request.extension, out);
   if (extended && request.IsOfPieces()) {
@@ -317,7 +235,6 @@ void AppendRequest(FrameType type, const Request& request,
     AppendVarint(out, attempt.session);
     AppendVarint(out, attempt.sequence);
     AppendVarint(out, attempt.floor);
-    if (!general) AppendVarint(out, request.options.Get(Option::kIfVersion));
   } else if (request.TakesBody()) {
     AppendBytes(out, request.payload());
     if (!request.IsForGroup()) return;
@@ -326,15 +243,9 @@ void AppendRequest(FrameType type, const Request& request,
   }
 }
 
-bool ReadRequest(FrameType type, Reader* in, Request* request,
-                 Attempt* attempt) {
-  const bool general = type == FrameType::kRequests;
-  uint8_t first = 0;
+bool ReadRequest(Reader* in, Request* request, Attempt* attempt) {
   uint8_t flags = 0;
-  if (!in->Byte(&first) || !ReadAction(general, first, in, request) ||
-      !in->Byte(&flags) ||
-      (!general &&
-       flags > (kStaleFlag | kWithoutValuesFlag | kRequesterSessionFlag)) ||
+  if (!ReadAction(in, request) || !in->Byte(&flags) ||
       ((flags & kRestoreFlag) != 0 &&
        (!in->Varint(&request->restore) || request->restore == 0)) ||
       ((flags & kAtLeastFlag) != 0 &&
@@ -367,26 +278,23 @@ bool ReadRequest(FrameType type, Reader* in, Request* request,
   request->session = attempt->session;
   request->sequence = attempt->sequence;
   request->floor = attempt->floor;
-  return general || ReadEndOfOperation(flags, in, request);
+  return true;
 }
 
 namespace {
 
 // `append_value` appends `result.value` with its length.
-void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
+void EncodeResult(const Result& result, std::string* out,
                   absl::FunctionRef<void()> append_value) {
-  const bool details = result.ok() ? client_level >= kDataModelLevel &&
-                                         (result.page || result.expiry != 0)
-                                   : client_level >= kSubcodeLevel &&
-                                         result.subcode != Subcode::kNone;
+  const bool details = result.ok() ? result.page || result.expiry != 0
+                                   : result.subcode != Subcode::kNone;
   const bool range = result.page && result.page->method;
   const bool found = result.code == Code::kSequenceRefused
                          ? result.subcode == Subcode::kSessionFull
                          : result.found;
-  const bool types =
-      client_level >= kValueTypeLevel && result.ok() && HasTypes(result);
-  out->push_back(static_cast<char>(
-      result.ok() ? 0 : WireCodeOf(result.code, client_level)));
+  const bool types = result.ok() && HasTypes(result);
+  out->push_back(
+      static_cast<char>(result.ok() ? 0 : Describe(result.code).wire));
   out->push_back(static_cast<char>(
       (found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
       (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0) |
@@ -410,26 +318,28 @@ void EncodeResult(const Result& result, std::string* out, uint32_t client_level,
     const auto& [value, version, ttl_ms, expiry, type] = result.item();
     AppendFixed64(out, version);
     AppendVarint(out, result.session);
-    AppendResultValue(result, client_level, append_value, out);
+    if (result.transaction != nullptr) {
+      AppendBytes(out, EncodeTransactionAnswer(*result.transaction));
+    } else {
+      append_value();
+    }
     if (result.read_floor != 0) AppendFixed64(out, result.read_floor);
     if (details) {
       AppendVarint(out, expiry);
       AppendVarint(out, ttl_ms);
     }
   }
-  if (types) AppendTypes(result, client_level, out);
+  if (types) AppendTypes(result, out);
 }
 
 }  // namespace
 
-void AppendResult(const Result& result, std::string* out,
-                  uint32_t client_level) {
-  EncodeResult(result, out, client_level,
-               [&] { AppendBytes(out, result.value); });
+void AppendResult(const Result& result, std::string* out) {
+  EncodeResult(result, out, [&] { AppendBytes(out, result.value); });
 }
 
-void SpliceResult(Result* result, SplicedBytes* out, uint32_t client_level) {
-  EncodeResult(*result, out->own(), client_level, [&] {
+void SpliceResult(Result* result, SplicedBytes* out) {
+  EncodeResult(*result, out->own(), [&] {
     std::string& value = result->value;
     if (value.size() < kLargeValueBytes) return AppendBytes(out->own(), value);
     KV739_PROBE(kv_frame_shares_a_large_result);

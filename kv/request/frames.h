@@ -10,7 +10,6 @@
 #include "absl/strings/string_view.h"
 #include "kv/base/coding.h"
 #include "kv/base/spliced_bytes.h"
-#include "kv/net/frame.h"
 #include "kv/request/request.h"
 
 namespace kv739::kv {
@@ -25,32 +24,22 @@ struct Attempt {
   Sequence floor = 0;
   absl::string_view requester;  // for whom a server forwards it; "": for nobody
   // The session belongs to `requester`, not to the server that forwards the
-  // write. Only for servers that know feature level 2.
+  // write.
   bool requester_session = false;
-  // The server is too old for Request::extension, which only a read can omit.
-  bool omits_extension = false;
   bool settles = false;  // a Redis batch goes without its value
 
   bool operator==(const Attempt&) const = default;
 };
 
-// FrameType::kOperations has a fixed list of kinds and gets no new ones. They
-// are also all that the gRPC stream of the first release can carry.
-bool FitsOperationsFrame(const Request& request);
-
-// `type` is FrameType::kRequests, or kOperations for a request that fits it.
-void AppendRequest(FrameType type, const Request& request,
-                   const Attempt& attempt, std::string* out);
-// `client_level` is the feature level in the client's hello.
-void AppendResult(const Result& result, std::string* out,
-                  uint32_t client_level = kFeatureLevel);
+void AppendRequest(const Request& request, const Attempt& attempt,
+                   std::string* out);
+void AppendResult(const Result& result, std::string* out);
 // The same, but takes a large value out of `result` instead of copying it.
-void SpliceResult(Result* result, SplicedBytes* out, uint32_t client_level);
+void SpliceResult(Result* result, SplicedBytes* out);
 
 // These fill new objects, and return false for malformed bytes.
 // `attempt->requester` points into the input.
-bool ReadRequest(FrameType type, Reader* in, Request* request,
-                 Attempt* attempt);
+bool ReadRequest(Reader* in, Request* request, Attempt* attempt);
 bool ReadResult(Reader* in, Result* result);
 
 }  // namespace kv739::kv

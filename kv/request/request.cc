@@ -198,34 +198,11 @@ Result Failure(Code code, std::string message, Subcode subcode) {
   return result;
 }
 
-Subcode SubcodeOfReleasedServer(Code code, absl::string_view message) {
-  const auto says = [&](Code with, absl::string_view words) {
-    return code == with && absl::StrContains(message, words);
-  };
-  using enum Code;
-  if (says(kOverloaded, "the disk is full")) return Subcode::kDiskFull;
-  if (says(kOverloaded, kBatchIsRunning)) return Subcode::kBatchIsRunning;
-  if (says(kUnavailable, kNeedsLevel)) return Subcode::kNeedsLevel;
-  if (says(kUnavailable, "not started yet")) return Subcode::kNotStarted;
-  return Subcode::kNone;
-}
-
 Code CodeFromWire(int number) {
   for (const Code code : kCodes) {
     if (Describe(code).wire == number) return code;
   }
   return Code::kUnknown;
-}
-
-uint8_t WireCodeOf(Code code, uint32_t client_level) {
-  if (code == Code::kOverQuota && client_level < kNamespaceLevel) {
-    code = Code::kDenied;
-  } else if (code == Code::kWrongType && client_level < kValueTypeLevel) {
-    // The first releases know no rejection by the stored value.
-    code = client_level < kDataModelLevel ? Code::kInvalidArgument
-                                          : Code::kNotANumber;
-  }
-  return Describe(code).wire;
 }
 
 std::optional<Action> ActionFromWire(uint64_t number) {

@@ -260,13 +260,8 @@ struct Result : Item {
 
 Result Failure(Code code, std::string message,
                Subcode subcode = Subcode::kNone);
-// Derives the subcode from the message, because servers up to 0.4.0 send none.
-// Their clients match the same words, so servers must keep sending them.
-Subcode SubcodeOfReleasedServer(Code code, absl::string_view message);
 // kUnknown for an error that only a newer server knows.
 Code CodeFromWire(int number);
-// Clients get no number that is newer than their feature level.
-uint8_t WireCodeOf(Code code, uint32_t client_level);
 // None for a number that is no action of a client.
 std::optional<Action> ActionFromWire(uint64_t number);
 
@@ -300,9 +295,6 @@ absl::Status Validate(const Request& request, RequestLimits limits = {});
 inline constexpr size_t kRejectedBytes = 64;
 std::string DescribeRejection(Code code,
                               std::optional<absl::string_view> start);
-
-// With Code::kOverloaded, to an attempt that would settle a Redis batch.
-inline constexpr char kBatchIsRunning[] = "the commands are still running";
 
 // The start of the message for a step that the cluster cannot execute yet.
 std::string NeedsLevel(const Request& request);

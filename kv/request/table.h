@@ -378,9 +378,9 @@ constexpr CodeRow Describe(Code code) {
               "the new value would be below min, above max, or beyond 64 bits"};
     case Code::kGone:
       return {"gone", 16, Status::kDataLoss};
-    case Code::kOverQuota:  // older clients get the number of kDenied
+    case Code::kOverQuota:  // gRPC has the number of kDenied
       return {"over_quota", 17, Status::kPermissionDenied};
-    case Code::kWrongType:  // older clients get the number of kNotANumber
+    case Code::kWrongType:  // gRPC has the number of kNotANumber
       return {"wrong_type", 18, Status::kOutOfRange,
               "the key holds a hash or another collection, which append and "
               "increment cannot change; replace or delete the key first"};

@@ -185,14 +185,14 @@ bool ReadStepRejection(Reader* in, StepRejection* out) {
          (!exists || in->Bytes(&out->start.emplace()));
 }
 
-void AppendStepResults(const std::vector<StepResult>& results, uint32_t level,
+void AppendStepResults(const std::vector<StepResult>& results,
                        std::string* out) {
   AppendVarint(out, results.size());
   for (const StepResult& result : results) {
     const auto& [value, version, ttl_ms, expiry, type] = result.item();
     // 0 if the key was not found, else 1 plus the type of its value.
-    const int known = static_cast<int>(TypeForClient(type, level));
-    out->push_back(static_cast<char>(result.found ? 1 + known : 0));
+    out->push_back(
+        static_cast<char>(result.found ? 1 + static_cast<int>(type) : 0));
     AppendFixed64(out, version);
     AppendVarint(out, expiry);
     AppendVarint(out, ttl_ms);
@@ -365,7 +365,7 @@ void AppendBranchOutcome(const BranchOutcome& outcome, std::string* out) {
     if (rejection->start) AppendBytes(out, *rejection->start);
     return;
   }
-  AppendStepResults(outcome.results, kFeatureLevel, out);
+  AppendStepResults(outcome.results, out);
 }
 
 bool ReadBranchOutcome(Reader* in, BranchOutcome* out) {
@@ -387,10 +387,9 @@ std::string EncodeTransactionAnswer(Branch chosen,
   return out;
 }
 
-std::string EncodeTransactionAnswer(const TransactionResult& result,
-                                    uint32_t client_level) {
+std::string EncodeTransactionAnswer(const TransactionResult& result) {
   std::string out = {static_cast<char>(result.succeeded ? kThen : kElse), 0};
-  AppendStepResults(result.results, client_level, &out);
+  AppendStepResults(result.results, &out);
   return out;
 }
 

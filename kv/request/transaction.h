@@ -156,9 +156,7 @@ bool ReadBranchOutcome(Reader* in, BranchOutcome* out);
 // The answer to a transaction, as sessions store it and frames carry it.
 std::string EncodeTransactionAnswer(Branch chosen,
                                     const BranchOutcome& outcome);
-// As a client of this feature level can read it.
-std::string EncodeTransactionAnswer(const TransactionResult& result,
-                                    uint32_t client_level);
+std::string EncodeTransactionAnswer(const TransactionResult& result);
 // Code::kInternal if the answer is malformed.
 Result ResultOfTransaction(absl::string_view answer);
 Result ResultOfTransaction(Branch chosen, BranchOutcome outcome);

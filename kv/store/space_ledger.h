@@ -27,7 +27,6 @@
 
 namespace kv739::kv {
 
-// A write is rejected as overloaded, and only this tells the reason.
 inline constexpr char kDiskIsFull[] = "the disk is full";
 
 class SpaceLedger {

@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/request/frames.h"
 #include "kv/request/request_keys.h"
 #include "server/admission/closed_keys.h"
 #include "server/admission/namespace_ttl.h"
@@ -29,8 +28,7 @@ Rejection RejectInGroup(const Operation& operation, kv::Code code,
 }
 
 // A cluster that has just come up reaches its level in a moment, so the client
-// retries unless a server is known to be too old. The requests of the first
-// releases have no other code for it.
+// retries unless a server is known to be too old.
 Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
   operation.DropBlindBelow(admission.map.feature_level);
   // A lock queue is not replicated, so only this server must know it.
@@ -41,10 +39,7 @@ Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
   const std::vector<std::string> old =
       admission.levels.Below(admission.map, operation.level());
   Rejection rejection = RejectInGroup(
-      operation,
-      old.empty() || kv::FitsOperationsFrame(operation)
-          ? kv::Code::kUnavailable
-          : kv::Code::kUnsupported,
+      operation, old.empty() ? kv::Code::kUnavailable : kv::Code::kUnsupported,
       absl::StrCat(kv::NeedsLevel(operation), ": upgrade ",
                    old.empty() ? "all servers, and start those that are down"
                                : absl::StrJoin(old, ", ")));

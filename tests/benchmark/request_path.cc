@@ -108,7 +108,7 @@ class Server final : public server::ReplySink,
 
   server::Host& host() { return *host_; }
 
-  void OnRequests(FrameType type, absl::string_view payload) {
+  void OnRequests(absl::string_view payload) {
     kv::Reader in(payload);
     uint64_t count = 0;
     KV739_KV_CHECK(in.Varint(&count), "malformed requests");
@@ -120,7 +120,7 @@ class Server final : public server::ReplySink,
     for (; count > 0; --count) {
       server::Operation operation;
       kv::Attempt attempt;
-      KV739_KV_CHECK(kv::ReadRequest(type, &in, &operation, &attempt),
+      KV739_KV_CHECK(kv::ReadRequest(&in, &operation, &attempt),
                      "malformed request");
       operation.tag = attempt.tag;
       operation.sink = self;
@@ -289,10 +289,9 @@ class Cluster final : public redis::Backend {
     }
     for (const client::NodeIndex node : effects.send) {
       std::string payload;
-      const FrameType type = client::EncodeOperations(
-          client_.TakeBatch(node), now(), &payload, kv::kFeatureLevel);
-      network_.After(kDelay, [this, node, type, payload = std::move(payload)] {
-        network_.servers[map_.nodes[node].id]->OnRequests(type, payload);
+      client::EncodeOperations(client_.TakeBatch(node), now(), &payload);
+      network_.After(kDelay, [this, node, payload = std::move(payload)] {
+        network_.servers[map_.nodes[node].id]->OnRequests(payload);
       });
     }
   }

@@ -84,7 +84,7 @@ void AddRangeOrSession(Input* in, kv::Request* request) {
   }
 }
 
-std::string Batch(FrameType type, Input* in, uint64_t count) {
+std::string Batch(Input* in, uint64_t count) {
   std::string payload;
   kv::AppendVarint(&payload, count);
   for (; count > 0; --count) {
@@ -93,10 +93,10 @@ std::string Batch(FrameType type, Input* in, uint64_t count) {
     // Some of them are not for clients.
     request.action = kv::kActions[in->Below(kv::kActions.size())];
     if (request.IsPaged()) request.scan = std::make_shared<kv::ScanRequest>();
-    if (type == FrameType::kRequests) AddRangeOrSession(in, &request);
+    AddRangeOrSession(in, &request);
     request.key = std::string(in->Bytes(20));
     request.SetPayload(in->Bytes(100));
-    kv::AppendRequest(type, request, attempt, &payload);
+    kv::AppendRequest(request, attempt, &payload);
   }
   return payload;
 }
@@ -132,9 +132,8 @@ KV739_FUZZ_TARGET(client_frames, 4000) {
   bool sound = in.Below(8) != 0;
   for (uint64_t i = in.Below(6); i > 0; --i) {
     const uint64_t count = in.Below(5);
-    const FrameType type =
-        in.Bool() ? FrameType::kRequests : FrameType::kOperations;
-    std::string frame = EncodeFrame({type, 0, Batch(type, &in, count)});
+    std::string frame =
+        EncodeFrame({FrameType::kRequests, 0, Batch(&in, count)});
     if (in.Below(8) == 0) {
       const size_t at = in.Below(frame.size());
       frame[at] = static_cast<char>(frame[at] ^ (1 + in.Below(255)));

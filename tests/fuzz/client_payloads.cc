@@ -12,16 +12,16 @@ namespace kv739::fuzz {
 namespace {
 
 // Returns what is written of the request at the start of `bytes`, or "".
-std::string RewriteRequest(FrameType type, absl::string_view bytes) {
+std::string RewriteRequest(absl::string_view bytes) {
   kv::Reader in(bytes);
   kv::Request request;
   kv::Attempt attempt;
-  if (!kv::ReadRequest(type, &in, &request, &attempt)) return "";
+  if (!kv::ReadRequest(&in, &request, &attempt)) return "";
   KV739_FUZZ_CHECK(!kv::Label::Of(request).IsInternal(),
                    "a client asks for what only servers may");
   kv::Validate(request).IgnoreError();
   std::string written;
-  kv::AppendRequest(type, request, attempt, &written);
+  kv::AppendRequest(request, attempt, &written);
   return written;
 }
 
@@ -36,11 +36,9 @@ std::string RewriteResult(absl::string_view bytes) {
 }  // namespace
 
 KV739_FUZZ_TARGET(client_payloads, 20000) {
-  for (const FrameType type : {FrameType::kOperations, FrameType::kRequests}) {
-    const std::string request = RewriteRequest(type, bytes);
-    KV739_FUZZ_CHECK(RewriteRequest(type, request) == request,
-                     "a request differs the second time");
-  }
+  const std::string request = RewriteRequest(bytes);
+  KV739_FUZZ_CHECK(RewriteRequest(request) == request,
+                   "a request differs the second time");
   const std::string result = RewriteResult(bytes);
   KV739_FUZZ_CHECK(RewriteResult(result) == result,
                    "a result differs the second time");

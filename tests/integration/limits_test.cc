@@ -165,11 +165,10 @@ class LimitsTest : public ClusterTest {
     std::string payload;
     kv::AppendVarint(&payload, count);
     for (uint64_t tag = 0; tag < count; ++tag) {
-      kv::AppendRequest(FrameType::kOperations,
-                        {{.key = std::string(key)}, /*stale=*/true},
+      kv::AppendRequest({{.key = std::string(key)}, /*stale=*/true},
                         {.tag = tag}, &payload);
     }
-    return EncodeFrame({FrameType::kOperations, 0, payload});
+    return EncodeFrame({FrameType::kRequests, 0, payload});
   }
 
   grpc::Status Grpc(const std::string& method, const std::string& message,
@@ -303,7 +302,7 @@ TEST_F(LimitsTest, FramesAreBounded) {
   });
   ExpectAtMost({360, 10}, "frames that never end", [&] {
     std::string frame =
-        EncodeFrame({FrameType::kOperations, 0, std::string(16 << 20, 'x')});
+        EncodeFrame({FrameType::kRequests, 0, std::string(16 << 20, 'x')});
     frame.pop_back();
     std::vector<SlowReader> clients;
     for (int i = 0; i < 40; ++i)

@@ -586,9 +586,7 @@ void SimClient::Answered(int server, const AnswerTo& to,
   for (const kv::Result& answer : answers) {
     bytes += answer.value.size();
     if (answer.transaction != nullptr) {
-      bytes +=
-          kv::EncodeTransactionAnswer(*answer.transaction, kv::kFeatureLevel)
-              .size();
+      bytes += kv::EncodeTransactionAnswer(*answer.transaction).size();
     }
     if (answer.ok() && answer.read_floor != 0) {
       const SeenReplica* seen = world_->servers()[server]->Seen(answer.group);

@@ -45,7 +45,7 @@ void FrameIfLarge(World* world, kv::Result* result) {
     return;
   }
   OutgoingFrame frame;
-  kv::SpliceResult(result, frame.payload(), kv::kFeatureLevel);
+  kv::SpliceResult(result, frame.payload());
   TransmitFrame(world, FrameType::kResults, &frame,
                 [&](absl::string_view bytes) {
                   kv::Reader in(bytes);

@@ -58,8 +58,7 @@ std::string DescribeAnswer(const kv::Result& result) {
       ", \"",
       absl::CHexEscape(result.transaction == nullptr
                            ? result.value
-                           : kv::EncodeTransactionAnswer(*result.transaction,
-                                                         kv::kFeatureLevel)),
+                           : kv::EncodeTransactionAnswer(*result.transaction)),
       "\"");
 }
 

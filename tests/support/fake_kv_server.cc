@@ -305,6 +305,11 @@ void FakeCluster::RefuseDie(bool refuse) {
   refuse_die_ = refuse;
 }
 
+void FakeCluster::SetServerLevel(uint32_t level) {
+  const std::lock_guard lock(mutex_);
+  server_level_ = level;
+}
+
 void FakeCluster::RefuseRemoval(const std::string& why) {
   const std::lock_guard lock(mutex_);
   refuse_removal_ = why;
@@ -621,7 +626,7 @@ v1::ServerHello FakeCluster::Hello(int server) {
   v1::ServerHello hello;
   hello.set_cluster_id(map_.cluster_id);
   hello.set_address(addresses_[server]);
-  hello.set_feature_level(kv::kFeatureLevel);
+  hello.set_feature_level(server_level_);
   return hello;
 }
 
@@ -661,7 +666,7 @@ bool FakeCluster::Handle(int server, absl::string_view requests,
     for (; count > 0; --count) {
       kv::Request request;
       kv::Attempt attempt;
-      if (!kv::ReadRequest(FrameType::kRequests, &in, &request, &attempt)) {
+      if (!kv::ReadRequest(&in, &request, &attempt)) {
         violation_ = "a malformed request";
         return false;
       }

@@ -83,6 +83,8 @@ class FakeCluster {
   // Forgets every session.
   void ForgetSessions();
   void RefuseDie(bool refuse);
+  // The feature level in the servers' hellos.
+  void SetServerLevel(uint32_t level);
 
   // ---- slots ----
 
@@ -193,6 +195,7 @@ class FakeCluster {
   std::vector<Held> held_ ABSL_GUARDED_BY(mutex_);
   uint64_t messages_ ABSL_GUARDED_BY(mutex_) = 0;
   int map_fetches_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint32_t server_level_ ABSL_GUARDED_BY(mutex_) = kv::kFeatureLevel;
   bool refuse_die_ ABSL_GUARDED_BY(mutex_) = false;
   std::string refuse_removal_ ABSL_GUARDED_BY(mutex_);
   std::set<int> denied_at_ ABSL_GUARDED_BY(mutex_);

@@ -437,9 +437,11 @@ void EncodeResponse(const RangeProgress& in, v1::RangeJobResponse* out) {
 }
 
 void EncodeError(const kv::Result& in, v1::Error* out) {
-  // ErrorCode has the codes of this level; flags tell the later ones apart.
-  out->set_code(
-      static_cast<v1::ErrorCode>(kv::WireCodeOf(in.code, kv::kDataModelLevel)));
+  // ErrorCode lacks two codes, which flags tell from those that it has.
+  kv::Code code = in.code;
+  if (code == kv::Code::kOverQuota) code = kv::Code::kDenied;
+  if (code == kv::Code::kWrongType) code = kv::Code::kNotANumber;
+  out->set_code(static_cast<v1::ErrorCode>(kv::Describe(code).wire));
   out->set_message(in.message);
   out->set_leader(in.leader);
   out->set_map_epoch(in.map_epoch);

@@ -9,7 +9,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/request/frames.h"
-#include "kv/request/hash_roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "server/os/local_address.h"
@@ -22,16 +21,6 @@ namespace {
 constexpr int kReadsPerTurn = 16;
 // Buffers that were larger are not kept for the next message.
 constexpr size_t kMaxKeptBytes = 256 << 10;
-
-// For a client that knows no collections.
-void HideLargeHashes(kv::Result* reply) {
-  kv::HideHashRoots(reply->label.IsRead(), reply);
-  if (reply->page == nullptr) return;
-  for (kv::Item& entry : reply->page->entries) {
-    if (entry.type == kv::ValueType::kLargeHash)
-      entry.type = kv::ValueType::kHash;
-  }
-}
 
 }  // namespace
 
@@ -198,14 +187,19 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
                                           known);
       return known;
     }
+    // A server's probe (server/peer/hello_probe.h) names no program or level.
+    if (!hello.program().empty() && hello.feature_level() < kv::kOldestLevel) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("this client is too old for the server: upgrade "
+                       "lib739kv and the kv739 command to ",
+                       kv::kOldestRelease, " or later"));
+    }
     greeted_ = true;
-    client_level_ = hello.feature_level();
     parser_.set_max_payload(kMaxFramePayload);
     Say(FrameType::kHello, owner_->Hello(hello));
     return absl::OkStatus();
   }
   switch (frame.type) {
-    case FrameType::kOperations:
     case FrameType::kRequests:
       return OnOperations(frame);
     case FrameType::kAskMap:
@@ -253,7 +247,7 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
   for (; count > 0; --count) {
     Operation operation;
     kv::Attempt attempt;
-    if (!kv::ReadRequest(frame.type, &in, &operation, &attempt)) break;
+    if (!kv::ReadRequest(&in, &operation, &attempt)) break;
     operation.tag = attempt.tag;
     operation.sink = self;
     operation.start_nanos = now;
@@ -290,10 +284,9 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
 // ---- sending ----
 
 void ClientConnection::Deliver(kv::Result reply) {
-  if (client_level_ < kv::kCollectionLevel) HideLargeHashes(&reply);
   // Encoded, it takes less memory while it waits.
   if (const auto result = std::exchange(reply.transaction, nullptr)) {
-    reply.value = kv::EncodeTransactionAnswer(*result, client_level_);
+    reply.value = kv::EncodeTransactionAnswer(*result);
   }
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);
@@ -349,7 +342,7 @@ void ClientConnection::Flush() {
     if (batch != nullptr) {
       kv::AppendVarint(writer_.payload()->own(), batch->replies.size());
       for (kv::Result& reply : batch->replies) {
-        kv::SpliceResult(&reply, writer_.payload(), client_level_);
+        kv::SpliceResult(&reply, writer_.payload());
       }
     }
     const FrameWriter::Sent sent = writer_.Send(stream.get(), type, map_epoch);

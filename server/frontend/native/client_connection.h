@@ -109,7 +109,6 @@ class ClientConnection final
   uint64_t maps_asked_ = 0;  // in the frames that are being taken
   size_t unfinished_ = 0;    // as the owner knows it
   bool greeted_ = false;
-  uint32_t client_level_ = 0;  // set before the first request
   bool ended_ = false;
   bool was_blocked_ = false;  // ever since the last IsStalled()
 

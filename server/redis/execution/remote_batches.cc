@@ -34,7 +34,8 @@ void RemoteBatches::Start(const std::shared_ptr<RemoteOwner>& owner) {
   const Id id(request.session, request.sequence);
   if (running_.contains(id)) {
     KV739_PROBE(redis_retry_meets_its_running_batch);
-    return owner->Reject(kv::Code::kOverloaded, kv::kBatchIsRunning,
+    return owner->Reject(kv::Code::kOverloaded,
+                         "the commands are still running",
                          kv::Subcode::kBatchIsRunning);
   }
   services_.backend->NoteLeadership(request.group);

@@ -494,9 +494,7 @@ TEST_F(EngineTest, ASlowRedisBatchStaysWithItsServerUntilThatHangs) {
     ASSERT_EQ(retry.node, first.node);
     EXPECT_TRUE(retry.out.settles);
     kv::Result running = Refuse(retry, kv::Code::kOverloaded);
-    // Released servers send only the message.
-    if (i < 5) running.message = "the commands are still running";
-    if (i >= 5) running.subcode = kv::Subcode::kBatchIsRunning;
+    running.subcode = kv::Subcode::kBatchIsRunning;
     Deliver(retry, running);
   }
   Advance(310 * kMillisecond);

@@ -93,6 +93,16 @@ TEST_F(HandleTest, ExecuteTakesLaterStructsThatAskForNothingNew) {
   EXPECT_EQ(cluster_.value("b"), "v");
 }
 
+TEST_F(HandleTest, AServerBeforeThePreviousReleaseGetsNoRequest) {
+  cluster_.SetServerLevel(kv::kOldestLevel - 1);
+  EXPECT_LT(Get("k", nullptr, /*timeout_ms=*/2000), 0);
+  EXPECT_THAT(kv739_last_error(),
+              ::testing::HasSubstr("too old for this client: upgrade it to"));
+  EXPECT_EQ(cluster_.operations(), 0u);
+  cluster_.SetServerLevel(kv::kOldestLevel);
+  EXPECT_EQ(Get("k"), 1);
+}
+
 // The error names whichever server the retry has reached.
 TEST_F(HandleTest, AnUnsupportedActionIsRefused) {
   EXPECT_EQ(kv739_client_incr(client_, "k", 1, 1, 0, nullptr), KV739_E_REFUSED);

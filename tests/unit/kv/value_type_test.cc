@@ -45,9 +45,9 @@ Request AloneInTransaction(const kv::Step& step) {
   return request;
 }
 
-Result AsReceivedAt(uint32_t client_level, const Result& result) {
+Result AsReceived(const Result& result) {
   std::string bytes;
-  AppendResult(result, &bytes, client_level);
+  AppendResult(result, &bytes);
   Reader in(bytes);
   Result received;
   EXPECT_TRUE(ReadResult(&in, &received) && in.done());
@@ -136,7 +136,7 @@ TEST(ValueTypeRequests, ContradictionsAreInvalid) {
   }
 }
 
-TEST(ValueTypeFrames, OnlyNewClientsGetTypesAndTheNewCode) {
+TEST(ValueTypeFrames, ResultsCarryTheirTypes) {
   Result get{{.value = "h", .expiry = 3, .type = ValueType::kHash}};
   get.found = true;
   Result scan{.page = std::make_shared<ScanPage>()};
@@ -154,30 +154,23 @@ TEST(ValueTypeFrames, OnlyNewClientsGetTypesAndTheNewCode) {
   AppendFeedAnswer({}, &watch.value);
   AppendAnsweredEvent(5, record, &watch.value);
 
-  for (const uint32_t level : {kValueTypeLevel - 1, kValueTypeLevel}) {
-    const ValueType type =
-        level == kValueTypeLevel ? ValueType::kHash : ValueType::kBytes;
-    EXPECT_EQ(AsReceivedAt(level, get).type, type);
-    const Result page = AsReceivedAt(level, scan);
-    EXPECT_EQ(page.page->entries.at(0).type, ValueType::kBytes);
-    EXPECT_EQ(page.page->entries.at(1).type, type);
-    EXPECT_EQ(*ResultOfTransaction(AsReceivedAt(level, transaction).value)
-                   .transaction,
-              (TransactionResult{false, {{{.type = type}, true}}}));
-    const Result events = AsReceivedAt(level, watch);
-    Reader in(events.value);
-    FeedAnswer answer;
-    Version serial = 0;
-    FeedEvent event;
-    ASSERT_TRUE(ReadFeedAnswer(&in, &answer) &&
-                ReadAnsweredEvent(&in, &serial, &event));
-    EXPECT_TRUE(event.continues && event.value == "h" && serial == 5);
-    EXPECT_EQ(event.type, type);
-  }
-  const Result wrong = Failure(Code::kWrongType, "why");
-  EXPECT_EQ(AsReceivedAt(0, wrong).code, Code::kInvalidArgument);
-  EXPECT_EQ(AsReceivedAt(kValueTypeLevel - 1, wrong).code, Code::kNotANumber);
-  EXPECT_EQ(AsReceivedAt(kValueTypeLevel, wrong).code, Code::kWrongType);
+  EXPECT_EQ(AsReceived(get).type, ValueType::kHash);
+  const Result page = AsReceived(scan);
+  EXPECT_EQ(page.page->entries.at(0).type, ValueType::kBytes);
+  EXPECT_EQ(page.page->entries.at(1).type, ValueType::kHash);
+  EXPECT_EQ(*ResultOfTransaction(AsReceived(transaction).value).transaction,
+            (TransactionResult{false, {{{.type = ValueType::kHash}, true}}}));
+  const Result events = AsReceived(watch);
+  Reader in(events.value);
+  FeedAnswer answer;
+  Version serial = 0;
+  FeedEvent event;
+  ASSERT_TRUE(ReadFeedAnswer(&in, &answer) &&
+              ReadAnsweredEvent(&in, &serial, &event));
+  EXPECT_TRUE(event.continues && event.value == "h" && serial == 5);
+  EXPECT_EQ(event.type, ValueType::kHash);
+  EXPECT_EQ(AsReceived(Failure(Code::kWrongType, "why")).code,
+            Code::kWrongType);
 }
 
 // The parameter says whether writes are part of a transaction.

@@ -33,6 +33,13 @@ namespace {
 
 using ::testing::HasSubstr;
 
+std::string HelloOfLevel(uint32_t level) {
+  v1::ClientHello hello;
+  hello.set_program("lib739kv");
+  hello.set_feature_level(level);
+  return hello.SerializeAsString();
+}
+
 // Speaks for the library, byte by byte, and waits.
 class RawClient {
  public:
@@ -56,7 +63,7 @@ class RawClient {
   }
   void Greet() {
     Send(std::string(kClientMagic));
-    Say(FrameType::kHello, v1::ClientHello().SerializeAsString());
+    Say(FrameType::kHello, HelloOfLevel(kv::kOldestLevel));
     const auto answer = Hear();
     ASSERT_TRUE(answer.has_value());
     EXPECT_EQ(answer->first, FrameType::kHello);
@@ -107,8 +114,7 @@ std::string Gets(uint64_t first, uint64_t count) {
   std::string payload;
   kv::AppendVarint(&payload, count);
   for (uint64_t tag = first; tag < first + count; ++tag) {
-    kv::AppendRequest(FrameType::kOperations, {{.key = "k"}},
-                      {.tag = tag, .timeout_ms = 7}, &payload);
+    kv::AppendRequest({{.key = "k"}}, {.tag = tag, .timeout_ms = 7}, &payload);
   }
   return payload;
 }
@@ -132,12 +138,20 @@ TEST_F(ClientPortTest, AnswersOperations) {
   });
   RawClient client(server_->port());
   client.Greet();
-  client.Say(FrameType::kOperations, Gets(1, 3));
-  client.Say(FrameType::kOperations, Gets(4, 1));
+  client.Say(FrameType::kRequests, Gets(1, 3));
+  client.Say(FrameType::kRequests, Gets(4, 1));
   const auto results = client.Results(4);
   for (uint64_t tag = 1; tag <= 4; ++tag) {
     EXPECT_EQ(results.at(tag).value, "v" + std::to_string(tag));
   }
+}
+
+TEST_F(ClientPortTest, GreetsTheProbeOfAServer) {
+  Start();
+  RawClient probe(server_->port());
+  probe.Send(std::string(kClientMagic));
+  probe.Say(FrameType::kHello, v1::ClientHello().SerializeAsString());
+  EXPECT_EQ(probe.Hear().value().first, FrameType::kHello);
 }
 
 TEST_F(ClientPortTest, GivesTheMap) {
@@ -247,7 +261,7 @@ TEST_F(ClientPortTest, LargeValuesArriveWhole) {
   handler_.SetAnswer([&](const Operation&) { return Found(large); });
   RawClient client(server_->port());
   client.Greet();
-  client.Say(FrameType::kOperations, Gets(1, 8));
+  client.Say(FrameType::kRequests, Gets(1, 8));
   for (const auto& [tag, result] : client.Results(8)) {
     EXPECT_EQ(result.value, large) << tag;
   }
@@ -266,23 +280,26 @@ TEST_F(ClientPortTest, NonsenseEndsTheConnectionWithASentence) {
     const char* sentence;
   };
   const Case cases[] = {
-      {"no hello", false, EncodeFrame({FrameType::kOperations, 0, Gets(1, 1)}),
+      {"no hello", false, EncodeFrame({FrameType::kRequests, 0, Gets(1, 1)}),
        "not a hello"},
       {"a hello that is too long", false,
        EncodeFrame({FrameType::kHello, 0, std::string(5000, 'x')}),
        "the limit is 4096"},
+      {"a client before the previous release", false,
+       EncodeFrame({FrameType::kHello, 0, HelloOfLevel(kv::kOldestLevel - 1)}),
+       "upgrade lib739kv and the kv739 command to"},
       {"no frame", true, std::string(64, 'x'), "protocol version"},
       {"a peer's frame", true, EncodeFrame({FrameType::kBatch, 0, ""}),
        "from a client"},
       {"a second hello", true, EncodeFrame({FrameType::kHello, 0, ""}),
        "from a client"},
-      {"no batch", true, EncodeFrame({FrameType::kOperations, 0, "\xff\xff"}),
+      {"no batch", true, EncodeFrame({FrameType::kRequests, 0, "\xff\xff"}),
        "malformed batch"},
       {"bytes behind a batch", true,
-       EncodeFrame({FrameType::kOperations, 0, Gets(1, 1) + "x"}),
+       EncodeFrame({FrameType::kRequests, 0, Gets(1, 1) + "x"}),
        "malformed batch"},
       {"too many operations", true,
-       EncodeFrame({FrameType::kOperations, 0, Gets(1, 4)}), "the limit is 3"},
+       EncodeFrame({FrameType::kRequests, 0, Gets(1, 4)}), "the limit is 3"},
   };
   for (const Case& c : cases) {
     SCOPED_TRACE(c.what);
@@ -301,7 +318,7 @@ TEST_F(ClientPortTest, NonsenseEndsTheConnectionWithASentence) {
   }
   RawClient client(server_->port());
   client.Greet();
-  client.Say(FrameType::kOperations, Gets(1, 3));
+  client.Say(FrameType::kRequests, Gets(1, 3));
   client.Results(3);
 }
 
@@ -311,7 +328,7 @@ TEST_F(ClientPortTest, TooManyOperationsUnderWayAreRefused) {
   Start(std::move(options));
   RawClient client(server_->port());
   client.Greet();
-  client.Say(FrameType::kOperations, Gets(1, 12));
+  client.Say(FrameType::kRequests, Gets(1, 12));
   for (const auto& [tag, result] : client.Results(2)) {
     EXPECT_EQ(result.code, kv::Code::kOverloaded) << tag;
   }
@@ -329,7 +346,7 @@ TEST_F(ClientPortTest, OneMessageHasABoundedNumberOfTransactionSteps) {
   std::string payload;
   kv::AppendVarint(&payload, fit + 2);
   for (uint64_t tag = 1; tag <= fit + 2; ++tag) {
-    kv::AppendRequest(FrameType::kRequests, request, {.tag = tag}, &payload);
+    kv::AppendRequest(request, {.tag = tag}, &payload);
   }
   client.Say(FrameType::kRequests, payload);
   for (const auto& [tag, result] : client.Results(2)) {
@@ -356,7 +373,7 @@ TEST_F(ClientPortTest, AClientThatReadsNoEventsLosesTheirBudget) {
   std::string watches;
   kv::AppendVarint(&watches, kPages);
   for (uint64_t tag = 1; tag <= kPages; ++tag) {
-    kv::AppendRequest(FrameType::kRequests, watch, {.tag = tag}, &watches);
+    kv::AppendRequest(watch, {.tag = tag}, &watches);
   }
   client.Say(FrameType::kRequests, watches);
   const absl::Time end = absl::Now() + kPatience;
@@ -375,12 +392,12 @@ TEST_F(ClientPortTest, AStopWaitsForAnswers) {
   client.Greet();
   RawClient idle(server_->port());
   idle.Greet();
-  client.Say(FrameType::kOperations, Gets(1, 1));
+  client.Say(FrameType::kRequests, Gets(1, 1));
   std::vector<Operation> operations = handler_.Take(1);
   ASSERT_EQ(operations.size(), 1u);
   std::thread stop([this] { server_->Shutdown(absl::Now() + kPatience); });
   EXPECT_FALSE(idle.Hear().has_value());
-  client.Say(FrameType::kOperations, Gets(2, 1));
+  client.Say(FrameType::kRequests, Gets(2, 1));
   EXPECT_EQ(client.Results(1).at(2).code, kv::Code::kUnavailable);
   kv::Result reply = Found("late");
   reply.tag = 1;
@@ -397,14 +414,14 @@ TEST_F(ClientPortTest, ClientsThatAreSentAwayGetTheirResults) {
   client.Greet();
   RawClient idle(server_->port());
   idle.Greet();
-  client.Say(FrameType::kOperations, Gets(1, 1));
+  client.Say(FrameType::kRequests, Gets(1, 1));
   std::vector<Operation> operations = handler_.Take(1);
   ASSERT_EQ(operations.size(), 1u);
   server_->SendClientsAway();
   EXPECT_FALSE(idle.Hear().has_value());
 
   handler_.SetAnswer([](const Operation&) { return Found("served"); });
-  client.Say(FrameType::kOperations, Gets(2, 1));
+  client.Say(FrameType::kRequests, Gets(2, 1));
   EXPECT_EQ(client.Results(1).at(2).value, "served");
   kv::Result reply = Found("late");
   reply.tag = 1;
@@ -415,7 +432,7 @@ TEST_F(ClientPortTest, ClientsThatAreSentAwayGetTheirResults) {
 
   RawClient next(server_->port());
   next.Greet();
-  next.Say(FrameType::kOperations, Gets(3, 1));
+  next.Say(FrameType::kRequests, Gets(3, 1));
   EXPECT_EQ(next.Results(1).at(3).value, "served");
 }
 
