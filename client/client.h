@@ -257,7 +257,6 @@ class Client final : public Runtime, private Link::Owner {
                std::optional<raft::GroupId> group,
                const std::string& leader) override;
 
-  const OpenClientMark open_;
   const kv::ClusterMap file_map_;
   const Options options_;
   const uint64_t fork_count_;

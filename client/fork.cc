@@ -20,12 +20,9 @@ std::atomic<bool> grpc_is_ours{false};
 constexpr int kMaxWaits = 250;
 constexpr std::chrono::milliseconds kWait(1);
 
-std::atomic<int> open_clients{0};
 std::atomic<uint64_t> fork_count{0};
 std::atomic<bool> in_use{false};  // at the fork that is under way
 std::atomic<bool> grpc_inherited{false};
-std::atomic<bool> client_inherited{false};
-std::atomic<bool> open_after_fork{false};
 
 // In the parent, where gRPC's lock is sure to be free in a moment.
 void Prepare() {
@@ -43,7 +40,6 @@ void InChild() {
   fork_count.fetch_add(1);
   // Another thread may have begun to use gRPC since Prepare().
   if (in_use || users > 0) grpc_inherited = true;
-  if (open_clients > 0) client_inherited = true;
 }
 
 // At load, so that forks before the first call are seen too.
@@ -72,17 +68,8 @@ NetworkUse::~NetworkUse() {
   users.fetch_sub(1);
 }
 
-OpenClientMark::OpenClientMark() { open_clients.fetch_add(1); }
-OpenClientMark::~OpenClientMark() { open_clients.fetch_sub(1); }
-
 uint64_t ForkCount() { return fork_count.load(std::memory_order_relaxed); }
 
 bool GrpcIsInherited() { return grpc_inherited; }
-
-void AllowOpenAfterFork() { open_after_fork = true; }
-
-bool MayOpenClient() {
-  return open_after_fork || !(grpc_inherited || client_inherited);
-}
 
 }  // namespace kv739::client

@@ -14,7 +14,7 @@ namespace kv739::client {
 
 // gRPC is in use as long as one of these lives. Its threads end some time after
 // the last, which nobody waits for but a fork: a process without an open client
-// may fork, and its child open one.
+// may fork, and its child use gRPC.
 class NetworkUse {
  public:
   NetworkUse();
@@ -23,25 +23,10 @@ class NetworkUse {
   NetworkUse& operator=(const NetworkUse&) = delete;
 };
 
-// A client that is open. Released programs may rely on a forked child being
-// unable to open one then, so that needs AllowOpenAfterFork().
-class OpenClientMark {
- public:
-  OpenClientMark();
-  ~OpenClientMark();
-  OpenClientMark(const OpenClientMark&) = delete;
-  OpenClientMark& operator=(const OpenClientMark&) = delete;
-};
-
 // How many forks this process is away from the one that loaded the library.
 uint64_t ForkCount();
 // gRPC was in use when some fork on the way here happened.
 bool GrpcIsInherited();
-// For this process and the children that it forks later.
-void AllowOpenAfterFork();
-// False if gRPC was in use, or a client open, when some fork on the way here
-// happened, unless the program has allowed it.
-bool MayOpenClient();
 
 }  // namespace kv739::client
 

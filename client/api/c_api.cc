@@ -125,7 +125,7 @@ int kv739_open_secure(const char* config, const kv739_options* options,
   });
 }
 
-void kv739_allow_open_after_fork(void) { AllowOpenAfterFork(); }
+void kv739_allow_open_after_fork(void) {}
 
 void kv739_close(kv739_client* client) {
   if (client == nullptr) return;

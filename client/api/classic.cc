@@ -140,7 +140,6 @@ int Init(const char* config) {
   }
   const bool lenient =
       absl::NullSafeStringView(getenv("KV739_CLASSIC")) == "lenient";
-  if (lenient) kv739_allow_open_after_fork();
   const std::string name(absl::NullSafeStringView(config));
   const std::lock_guard lock(process.mutex);
   if (process.client != nullptr && process.client->Forked()) {

@@ -20,11 +20,6 @@ static_assert(KV739_MEMBERSHIP_TIMEOUT_MS == kDefaultMembershipTimeoutMs);
 int OpenClient(const char* config, const Client::Options& options,
                const kv::ClientSecurity& given,
                std::shared_ptr<Client>* client) {
-  if (!MayOpenClient()) {
-    return Fail(KV739_E_FORKED,
-                "this process was forked while its parent had a client open "
-                "or used gRPC; call kv739_allow_open_after_fork() first");
-  }
   absl::StatusOr<std::string> name =
       kv::FindClusterOrDefault(config == nullptr ? "" : config, getenv);
   if (!name.ok()) {

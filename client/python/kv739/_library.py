@@ -115,7 +115,6 @@ def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> An
 
 
 declare(waiting, "open", c_int, c_char_p, POINTER(Options), c_void_p)
-declare(quick, "allow_open_after_fork", None)
 declare(waiting, "close", None, c_void_p)
 _out = POINTER(c_void_p)
 _scan = [c_void_p, c_char_p, c_size_t, c_size_t, c_int, POINTER(Cursor), c_int]
@@ -147,8 +146,6 @@ declare(quick, "scan_result_more", c_int, c_void_p)
 declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
-
-quick.kv739_allow_open_after_fork()
 
 
 class Handle(c_void_p):

@@ -80,9 +80,8 @@ TEST(ForkTest, AChildOfAProcessWithoutAnOpenClientOpensItsOwn) {
     EXPECT_EQ(use(0), 0) << kv739_last_error();
     EXPECT_EQ(InChild([&] { return use(0); }), 0);
   }
-  // With a client open, in a process that has allowed it.
+  // With a client open.
   EXPECT_EQ(InChild([&] {
-              kv739_allow_open_after_fork();
               if (kv739_init(config) != 0) return 10;
               if (InChild([&] { return use(0); }) != 0) return 11;
               return kv739_put("k", "v", nullptr) == 0 ? 0 : 12;
@@ -94,15 +93,16 @@ TEST(ForkTest, AChildOfAProcessWithoutAnOpenClientOpensItsOwn) {
   EXPECT_EQ(status, 0);
 }
 
-TEST(ForkTest, AChildOfAnOpenClientOpensNothing) {
+TEST(ForkTest, AChildOfAnOpenClientOpensItsOwn) {
   FakeCluster cluster(5);
   ASSERT_EQ(kv739_init(cluster.config_file().c_str()), 0);
   ASSERT_EQ(kv739_put("k", "parent", nullptr), 1);
   EXPECT_EQ(InChild([&] {
-              if (kv739_init(cluster.config_file().c_str()) != -1) return 1;
-              return kv739_last_error_code() == KV739_E_FORKED ? 0 : 2;
+              if (kv739_init(cluster.config_file().c_str()) != 0) return 1;
+              return kv739_put("k", "child", nullptr) == 0 ? 0 : 2;
             }),
             0);
+  EXPECT_EQ(cluster.value("k"), "child");
   EXPECT_EQ(kv739_put("k", "parent", nullptr), 0) << kv739_last_error();
   EXPECT_EQ(kv739_shutdown(), 0);
 }
@@ -111,7 +111,6 @@ TEST(ForkTest, AChildOfAnOpenClientOpensNothing) {
 TEST(ForkTest, AChildOfAGrpcUserOpensAClientThatStaysAwayFromGrpc) {
   FakeCluster cluster(5);
   EXPECT_EQ(InChild([&] {
-              kv739_allow_open_after_fork();
               if (kv739_init(cluster.config_file().c_str()) != 0) return 1;
               if (kv739_die(cluster.address(0).c_str(), 1) != -1) return 2;
               if (kv739_last_error_code() != KV739_E_FORKED) return 3;
