@@ -1,7 +1,9 @@
 #include "client/fork.h"
 
 #include <grpc/grpc.h>
+#include <grpc/support/log.h>
 #include <pthread.h>
+#include <stdlib.h>
 
 #include <atomic>
 #include <chrono>
@@ -18,12 +20,9 @@ std::atomic<bool> grpc_is_ours{false};
 constexpr int kMaxWaits = 250;
 constexpr std::chrono::milliseconds kWait(1);
 
-std::atomic<int> open_clients{0};
 std::atomic<uint64_t> fork_count{0};
 std::atomic<bool> in_use{false};  // at the fork that is under way
 std::atomic<bool> grpc_inherited{false};
-std::atomic<bool> client_inherited{false};
-std::atomic<bool> open_after_fork{false};
 
 // In the parent, where gRPC's lock is sure to be free in a moment.
 void Prepare() {
@@ -41,7 +40,6 @@ void InChild() {
   fork_count.fetch_add(1);
   // Another thread may have begun to use gRPC since Prepare().
   if (in_use || users > 0) grpc_inherited = true;
-  if (open_clients > 0) client_inherited = true;
 }
 
 // At load, so that forks before the first call are seen too.
@@ -52,7 +50,16 @@ void InChild() {
 
 NetworkUse::NetworkUse() {
   users.fetch_add(1);
-  if (grpc_is_initialized() == 0) grpc_is_ours = true;
+  if (grpc_is_initialized() == 0) {
+    grpc_is_ours = true;
+    // gRPC writes to stderr on its own. That log is the process's: a program
+    // that has used gRPC before, or has set GRPC_VERBOSITY, keeps it as it is;
+    // any other may switch it on again with gpr_set_log_verbosity().
+    if (getenv("GRPC_VERBOSITY") == nullptr) {
+      gpr_set_log_verbosity(
+          static_cast<gpr_log_severity>(GPR_LOG_SEVERITY_ERROR + 1));
+    }
+  }
   grpc_init();
 }
 
@@ -61,17 +68,8 @@ NetworkUse::~NetworkUse() {
   users.fetch_sub(1);
 }
 
-OpenClientMark::OpenClientMark() { open_clients.fetch_add(1); }
-OpenClientMark::~OpenClientMark() { open_clients.fetch_sub(1); }
-
 uint64_t ForkCount() { return fork_count.load(std::memory_order_relaxed); }
 
 bool GrpcIsInherited() { return grpc_inherited; }
-
-void AllowOpenAfterFork() { open_after_fork = true; }
-
-bool MayOpenClient() {
-  return open_after_fork || !(grpc_inherited || client_inherited);
-}
 
 }  // namespace kv739::client

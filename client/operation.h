@@ -144,7 +144,7 @@ class Operation {
   kv::Slot slot = 0;
   kv::SlotFunction function = kv::SlotFunction::kHash;  // that has found it
   raft::GroupId group;     // that the current try goes to
-  WriteIdentity identity;  // of a write
+  WriteIdentity identity;  // of a write; a paced get has only its first group
   // Of a paced operation: its part of the window, and when it entered that, or
   // its queue.
   kv::Pacer::Share share;
