@@ -510,7 +510,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
     return;
   }
   if (WaitsForWindow(*operation)) {
-    FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
+    FinishFailed(operation, kv::Code::kTimeout, QueuedTooLong());
     return;
   }
   bool reached = tried->answered || tried->doubt > 0;

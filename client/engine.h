@@ -217,9 +217,6 @@ class Engine {
   using OperationPtr = std::shared_ptr<Operation>;
   using Phase = Operation::Phase;
 
-  static constexpr char kQueuedTooLong[] =
-      "deadline exceeded, nothing took effect: the call was queued behind "
-      "earlier calls of this client; start fewer at once or raise the timeout";
   static constexpr Instant kSlowGet = 250 * kMillisecond;
 
   struct Attempt {
@@ -379,6 +376,7 @@ class Engine {
   void StopWaiting(const OperationPtr& operation);
   // It waits only because earlier writes are in flight to a connected server.
   bool WaitsForWindow(const Operation& operation);
+  const char* QueuedTooLong() const;
   void RejectForBacklog(const OperationPtr& operation);
   // `operation` is the next one to leave the queue of `pacer`.
   bool FinishIfAboutToExpire(const OperationPtr& operation, kv::Pacer* pacer);

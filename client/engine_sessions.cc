@@ -115,6 +115,14 @@ bool Engine::WaitsForWindow(const Operation& operation) {
   return node && router_.health(*node).connected();
 }
 
+const char* Engine::QueuedTooLong() const {
+  return options_.inside_server
+             ? "the group is overloaded, and nothing took effect; retry later"
+             : "deadline exceeded, nothing took effect: the call was queued "
+               "behind earlier calls of this client; start fewer at once or "
+               "raise the timeout";
+}
+
 void Engine::RejectForBacklog(const OperationPtr& operation) {
   operation->last_subcode = kv::Subcode::kBacklog;
   // A server's rejections share the link that may be the limit.
@@ -140,7 +148,7 @@ bool Engine::FinishIfAboutToExpire(const OperationPtr& operation,
     return false;
   }
   pacer->NoteOverload();
-  FinishFailed(operation, kv::Code::kTimeout, kQueuedTooLong);
+  FinishFailed(operation, kv::Code::kTimeout, QueuedTooLong());
   return true;
 }
 

@@ -3,7 +3,22 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/request/request_keys.h"
+#include "kv/request/transaction.h"
+
 namespace kv739::kv {
+
+bool Pacer::OnlyRenewsOrReleases(const Request& transaction) {
+  constexpr size_t kMostBytes = 1024;  // so that no bulk write is decoded
+  if (transaction.payload().size() > kMostBytes) return false;
+  const auto* const content = transaction.As<Transaction>();
+  if (content == nullptr) return false;
+  const bool compares = !content->comparisons.empty();
+  return !AnyStep(transaction, [compares](const Step& step) {
+    return step.IsWrite() && !RenewsOrReleases(step) &&
+           !(compares && step.action == Action::kDelete);
+  });
+}
 
 void Pacer::Measure(Share share, Mark mark, Micros now, bool retried) {
   const uint64_t drained = drained_ - mark.drained;

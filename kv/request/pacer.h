@@ -77,11 +77,10 @@ class Pacer {
     const auto bytes = static_cast<uint32_t>(write.payload().size());
     const uint32_t cost = bytes + kCostPerWrite;
     if (bytes >= kLargeValueBytes) return {cost, kLarge};
-    // Locks and leases are renewed and released with the first two.
     const bool urgent =
-        write.action == Action::kTouch ||
-        (write.action == Action::kDelete && write.IsConditional()) ||
-        write.action == Action::kOpenSession;
+        write.action == Action::kTransaction
+            ? OnlyRenewsOrReleases(write)
+            : RenewsOrReleases(write) || write.action == Action::kOpenSession;
     return {cost, urgent ? kUrgent : kSmall};
   }
 
@@ -141,6 +140,14 @@ class Pacer {
   static constexpr Micros kSecond = 1'000'000;
   static constexpr Micros kLongestBase = kSecond;
   static constexpr Micros kBaseLifetime = 10 * kSecond;
+
+  // What the holder of a lock or a lease does. Redis commands and scripts do it
+  // in a transaction.
+  static bool RenewsOrReleases(const Step& step) {
+    return step.action == Action::kTouch ||
+           (step.action == Action::kDelete && step.IsConditional());
+  }
+  static bool OnlyRenewsOrReleases(const Request& transaction);
 
   void CountFrom(Micros now) { previous_ = current_ = {now, drained_}; }
   void WatchQueue(Micros now);

@@ -14,8 +14,9 @@ constexpr uint64_t kRememberedSeconds = 300;
 // By then, the next leader has found out whether its link is the limit too.
 constexpr uint64_t kComparedAfterSeconds = 12;
 
-// Smaller differences may be noise, or another mix of requests.
-bool IsFaster(uint64_t rate, uint64_t other) { return 2 * rate / 3 > other; }
+// Smaller differences may come from the mix of requests, or from the number of
+// groups that share a link.
+bool IsFaster(uint64_t rate, uint64_t other) { return rate / 3 > other; }
 
 }  // namespace
 

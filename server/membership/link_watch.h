@@ -29,8 +29,8 @@ class LinkWatch {
   // Ends a second. Returns the rate to tell the peers, if there is one.
   std::optional<uint64_t> Tick();
 
-  // Whether the link has held up commits in most of the last three seconds.
-  bool is_full() const { return (held_up_ & Seconds(0b1110)).count() >= 2; }
+  // Whether the link has held up commits in one of the last three seconds.
+  bool is_full() const { return (held_up_ & Seconds(0b1111)).any(); }
   // Whether a leader of these voters should hand over.
   bool IsSlow(absl::Span<const raft::NodeId> voters) const;
   // False if this link is the limit, and that peer's is known to be no faster.

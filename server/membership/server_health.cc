@@ -151,13 +151,14 @@ void ServerHealth::NoteSlowDisk() {
 }
 
 // One congested connection may have its cause at the other end.
-void ServerHealth::NoteSlowCommits(const std::vector<raft::NodeId>& voters) {
+void ServerHealth::NoteSlowCommits(const std::vector<raft::NodeId>& voters,
+                                   bool starved) {
   size_t connected = 0;
   size_t congested = 0;
   for (const raft::NodeId voter : voters) {
     if (voter == self_ || !transport_->Connected(voter)) continue;
     ++connected;
-    congested += transport_->IsCongested(voter);
+    congested += transport_->IsCongested(voter, /*slightly=*/starved);
   }
   if (2 * congested <= connected) return;
   const std::lock_guard lock(mutex_);
@@ -171,7 +172,7 @@ void ServerHealth::NoteCommitted(uint64_t bytes) {
 
 void ServerHealth::DropBacklogs(const std::vector<raft::NodeId>& voters) {
   for (const raft::NodeId voter : voters) {
-    if (voter != self_ && transport_->IsCongested(voter)) {
+    if (voter != self_ && transport_->IsCongested(voter, /*slightly=*/false)) {
       transport_->Reset(voter);
     }
   }

@@ -68,9 +68,9 @@ class ServerHealth : public std::enable_shared_from_this<ServerHealth> {
   // As raft::Core::TakeSlowDisk() has found.
   void NoteSlowDisk();
   void NoteObstacle();  // gives this server the ailment kRecent
-  // Once a second each: a group that this server leads commits slowly; and how
-  // much the leaders of one loop have committed.
-  void NoteSlowCommits(const std::vector<raft::NodeId>& voters);
+  // Once a second each: a group that this server leads commits slowly, or is
+  // `starved` of writes; and how much the leaders of one loop have committed.
+  void NoteSlowCommits(const std::vector<raft::NodeId>& voters, bool starved);
   void NoteCommitted(uint64_t bytes);
   // Resets the congested connections to these voters, so that they miss their
   // leader at once, and not only when its queued messages have arrived.

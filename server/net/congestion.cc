@@ -10,9 +10,9 @@
 
 namespace kv739::server {
 
-bool IsPathCongested(int fd) {
+bool IsPathCongested(int fd, bool slightly) {
   // A delayed acknowledgement adds up to 40 ms.
-  constexpr uint64_t kQueueingMicros = 50'000;
+  const uint64_t queueing_micros = slightly ? 10'000 : 50'000;
   tcp_info info = {};
   socklen_t size = sizeof info;
   if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return false;
@@ -20,8 +20,10 @@ bool IsPathCongested(int fd) {
   // the data waits in the socket, although the peer has room for it.
   const bool peer_has_room =
       info.tcpi_snd_wnd > (uint64_t{info.tcpi_unacked} + 2) * info.tcpi_snd_mss;
+  // A long path has more jitter.
+  const uint64_t usual_micros = 2 * uint64_t{info.tcpi_min_rtt};
   return (info.tcpi_notsent_bytes > 0 && peer_has_room) ||
-         info.tcpi_rtt > info.tcpi_min_rtt + kQueueingMicros;
+         info.tcpi_rtt > usual_micros + queueing_micros;
 }
 
 void ResetOnClose(int fd) {

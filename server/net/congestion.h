@@ -6,7 +6,8 @@ namespace kv739::server {
 
 // True if the path, in either direction, now delays what is sent on this TCP
 // socket. A peer that is slow to read or to respond does not count.
-bool IsPathCongested(int fd);
+// `slightly`: a short queue is enough, although it may be noise.
+bool IsPathCongested(int fd, bool slightly);
 
 // Makes the next close() discard what the socket has not delivered.
 void ResetOnClose(int fd);

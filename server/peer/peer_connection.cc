@@ -446,9 +446,9 @@ void PeerConnection::Announce(bool anyway) {
   Put(FrameType::kBatch, &frame, 0, false);
 }
 
-bool PeerConnection::IsCongested() {
+bool PeerConnection::IsCongested(bool slightly) {
   const std::lock_guard lock(mutex_);
-  return !closed_ && IsPathCongested(stream_.fd());
+  return !closed_ && IsPathCongested(stream_.fd(), slightly);
 }
 
 // An entry that exceeds the whole queue must get through too.

@@ -130,7 +130,7 @@ class PeerConnection : public Poller::Watcher,
   // Says the map's epoch if that was not said; `anyway` that and what this
   // program knows.
   void Announce(bool anyway);
-  bool IsCongested();
+  bool IsCongested(bool slightly);
   bool confirmed() const { return confirmed_.load(); }
 
   // Closes it; calls OnEnded() unless that was done.

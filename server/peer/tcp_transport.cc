@@ -725,10 +725,10 @@ void TcpTransport::CheckOffer(std::string address, uint64_t process,
   });
 }
 
-bool TcpTransport::IsCongested(raft::NodeId peer) const {
+bool TcpTransport::IsCongested(raft::NodeId peer, bool slightly) const {
   const std::shared_ptr<PeerLink> link = Find(peer);
   const auto connection = link == nullptr ? nullptr : link->Connection();
-  return connection != nullptr && connection->IsCongested();
+  return connection != nullptr && connection->IsCongested(slightly);
 }
 
 void TcpTransport::Reset(raft::NodeId peer) {

@@ -125,7 +125,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   void SetNeighbors(std::optional<std::vector<raft::NodeId>> peers) override;
   void SetMapEpoch(uint64_t epoch) override;
   void Probe(raft::NodeId peer, ProbeDone done) override;
-  bool IsCongested(raft::NodeId peer) const override;
+  bool IsCongested(raft::NodeId peer, bool slightly) const override;
   void Reset(raft::NodeId peer) override;
   // Reports a clone that has offered its map from `host`. The member with the
   // highest id opens no connections, so nothing else shows its clone. Any

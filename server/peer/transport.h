@@ -81,8 +81,11 @@ class Transport {
   // transport stops first. Any thread.
   using ProbeDone = absl::AnyInvocable<void(absl::Status)>;
   virtual void Probe(raft::NodeId /*peer*/, ProbeDone /*done*/) {}
-  // Whether messages to or from the peer now queue in the network. Any thread.
-  virtual bool IsCongested(raft::NodeId /*peer*/) const { return false; }
+  // Whether messages to or from the peer now queue in the network; see
+  // IsPathCongested(). Any thread.
+  virtual bool IsCongested(raft::NodeId /*peer*/, bool /*slightly*/) const {
+    return false;
+  }
   // Ends the connection, and discards what has not arrived. Never blocks, and
   // calls no PeerHandler. Any thread.
   virtual void Reset(raft::NodeId /*peer*/) {}

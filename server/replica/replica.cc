@@ -283,13 +283,14 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
 
 void Replica::WatchLink(ServerHealth* health, const Turn& turn) {
   const WriteBacklog& backlog = writes_.backlog();
-  if (!core_->IsLeader() || !backlog.CommitsAreSlow(turn)) return;
+  const bool starved = backlog.IsStarved(turn);
+  if (!core_->IsLeader() || !(starved || backlog.CommitsAreSlow(turn))) return;
   // A snapshot fills the link too, and another leader would start it again.
   if (snapshots_->held_log().in_use() &&
       backlog.Overload(turn.now_nanos) == Bottleneck::kNone) {
     return;
   }
-  health->NoteSlowCommits(machine_->configuration().voters);
+  health->NoteSlowCommits(machine_->configuration().voters, starved);
 }
 
 void Replica::GiveWay(ServerHealth* health,

@@ -59,8 +59,10 @@ kv::Pacer::Share ShareAtLeader(const Operation& write) {
 void WriteBacklog::Count(const Operation& write, const Turn& turn) {
   ++arrived_;
   large_.CountWrite(write, turn.now_nanos);
-  // With nothing in flight here, the client's own link is the limit.
-  if (write.sender_is_overloaded && SilentNanos(turn) > 0) NoteLongWait(turn);
+  if (!write.sender_is_overloaded) return;
+  senders_overloaded_until_ = turn.now_nanos + kOverloadAfterNanos;
+  // With nothing in flight here, the client's own link may be the limit.
+  if (SilentNanos(turn) > 0) NoteLongWait(turn);
 }
 
 bool WriteBacklog::RejectIfFull(Operation& write, Turn& turn) {
@@ -113,7 +115,10 @@ void WriteBacklog::Release(bool all, uint64_t starved_bytes, Turn& turn,
       if (turn.now_nanos > queue.front().since_nanos + kLongWaitNanos) {
         NoteLongWait(turn);
       }
-      if (!all && !late && !fits(lane)) break;
+      if (!all && !late && !fits(lane)) {
+        queued_until_ = turn.now_nanos + kOverloadAfterNanos;
+        break;
+      }
       Waiting next = std::move(queue.front());
       queue.pop_front();
       if (late) pacer_.NoteOverload();
@@ -225,6 +230,11 @@ bool WriteBacklog::IsJammed(const Turn& turn) const {
 bool WriteBacklog::CommitsAreSlow(const Turn& turn) const {
   return pacer_.in_flight().total() > 0 &&
          CommitNanos(turn) >= kSlowCommitNanos;
+}
+
+bool WriteBacklog::IsStarved(const Turn& turn) const {
+  return turn.now_nanos < senders_overloaded_until_ &&
+         turn.now_nanos >= queued_until_;
 }
 
 // ---- reporting ----

@@ -61,6 +61,10 @@ class WriteBacklog {
   bool IsJammed(const Turn& turn) const;
   // Whether writes are in flight, and take long enough for users to notice.
   bool CommitsAreSlow(const Turn& turn) const;
+  // Clients reject writes although none wait here, so they do not get through.
+  bool IsStarved(const Turn& turn) const;
+  // How long a commit takes now, at least.
+  uint64_t CommitNanos(const Turn& turn) const;
 
   // A write was rejected because the store is behind.
   void NoteSlowStore(const Turn& turn);
@@ -78,8 +82,6 @@ class WriteBacklog {
   void Reject(Operation& write, Turn& turn);
   void NoteLongWait(const Turn& turn);
   uint64_t SilentNanos(const Turn& turn) const;
-  // How long a commit takes now, at least.
-  uint64_t CommitNanos(const Turn& turn) const;
 
   static constexpr kv::Pacer::Options kPacing = {.target = 100'000,
                                                  .first_window = 256 << 10};
@@ -96,7 +98,9 @@ class WriteBacklog {
   uint64_t long_waits_to_ = 0;
   uint64_t overloaded_until_ = 0;
   uint64_t slow_store_until_ = 0;
-  double disk_share_ = 0;  // of the time that recent writes were in flight
+  uint64_t senders_overloaded_until_ = 0;
+  uint64_t queued_until_ = 0;  // a second after a write last had to wait
+  double disk_share_ = 0;      // of the time that recent writes were in flight
 };
 
 }  // namespace kv739::server

@@ -15,7 +15,8 @@ class ConsoleCase(fixture.Case):
         self.url = f"http://{SERVERS_HOST}:8080"
         self.redis = ["redis-cli", "-h", SERVERS_HOST]
         self.sign_in: list[str] = []
-        holder = self.cluster.spawn(["unshare", "-n", "sh", "-c", "echo ready; exec sleep infinity"])
+        holder = self.cluster.spawn(
+            ["unshare", "-n", "sh", "-c", "echo ready; exec sleep infinity"])
         self.there = f"nsenter -n -t {holder.says('ready').pid}"
         self.shell(f"ip link add here type veth peer name there netns {holder.pid}")
         for prefix, link, host in ("", "here", SERVERS_HOST), (self.there, "there", OPERATORS_HOST):
@@ -51,7 +52,8 @@ class ConsoleCase(fixture.Case):
         add_token, trust_ca = re.findall(r"(?s)```sh\n(.*?)```", steps)
         self.sign_in = ["operator", self.shell(add_token).strip()]
         self.shell(trust_ca)
-        self.url = re.findall(r"`(https://\S+)/`", steps)[0].replace("db1.example.com", SERVERS_HOST)
+        url = re.findall(r"`(https://\S+)/`", steps)[0]
+        self.url = url.replace("db1.example.com", SERVERS_HOST)
 
     def store_collections(self) -> None:
         commands = ["hset w/user name Bob mail b@x", "rpush w/list a b",

@@ -62,7 +62,8 @@ void SimServer::Transport::Probe(raft::NodeId peer, ProbeDone done) {
                  });
 }
 
-bool SimServer::Transport::IsCongested(raft::NodeId peer) const {
+bool SimServer::Transport::IsCongested(raft::NodeId peer,
+                                       bool /*slightly*/) const {
   const SimServer* const other = server_->world_->FindServer(peer);
   return other != nullptr &&
          server_->world_->net().IsCongested(server_->index_, other->index());

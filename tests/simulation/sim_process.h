@@ -31,7 +31,7 @@ class SimServer::Transport : public server::Transport {
   }
   void SetMapEpoch(uint64_t epoch) override { epoch_ = epoch; }
   void Probe(raft::NodeId peer, ProbeDone done) override;
-  bool IsCongested(raft::NodeId peer) const override;
+  bool IsCongested(raft::NodeId peer, bool slightly) const override;
   void Reset(raft::NodeId peer) override;
 
  private:

@@ -579,7 +579,7 @@ void AddOverloads(std::ptrdiff_t position, ClusterView* view) {
     view->problems.insert(
         view->problems.begin() + position++,
         absl::StrCat("group ", group.id,
-                     " is overloaded and rejects some writes: the ", limit,
+                     " is overloaded, so writes wait or fail: the ", limit,
                      " of its leader ", group.leader,
                      " is the limit (write less, add servers, or use a faster ",
                      limit, ")"));

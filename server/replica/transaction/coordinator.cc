@@ -566,8 +566,10 @@ void TransactionCoordinator::Tick() {
   std::vector<std::pair<RunPointer, raft::GroupId>> silent;
   for (const auto& [id, run] : attempts_) {
     if (run == nullptr || !run->collecting) continue;
+    // Messages queue on a busy link as commits do.
     const uint64_t longest =
         kPartSilenceNanos +
+        4 * context_.writes().backlog().CommitNanos(context_.turn()) +
         kSilenceNanosPerMiB * (run->request.payload().size() >> 20);
     for (const Call& call : run->calls) {
       if (call.answered || call.heard_nanos == 0) continue;

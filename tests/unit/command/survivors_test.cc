@@ -156,7 +156,7 @@ TEST_F(SurvivorsTest, OverloadIsNamedBeforeItsEffectsAndCostsNoMargin) {
   Replica(0)->set_overload(v1::ReplicaStatus::DISK);
   FirstLook();
   const std::string problem =
-      "group 0 is overloaded and rejects some writes: the disk of its leader " +
+      "group 0 is overloaded, so writes wait or fail: the disk of its leader " +
       At(0) + " is the limit (write less, add servers, or use a faster disk)";
   EXPECT_EQ(first_.verdict, Verdict::kDegraded);
   EXPECT_THAT(first_.problems, ElementsAre(problem));

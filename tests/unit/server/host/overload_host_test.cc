@@ -194,7 +194,14 @@ TEST_F(OverloadedHost, ARenewalOvertakesTheBacklog) {
   Operation touch{{{kv::Action::kTouch, "lock"}}};
   touch.options.Set(kv::Option::kTtl, 10'000);
   Submit(std::move(touch));
-  EXPECT_GT(Stats().pending_proposals, proposed);
+  EXPECT_EQ(Stats().pending_proposals, proposed + 1);
+  // As a Redis client releases its lock.
+  kv::Transaction release;
+  release.comparisons.push_back(
+      {.kind = kv::Comparison::Kind::kValue, .key = "lock", .value = "holder"});
+  release.branches[kv::kThen].push_back({kv::Action::kDelete, "lock"});
+  Submit(Operation{*kv::TransactionRequest(release)});
+  EXPECT_EQ(Stats().pending_proposals, proposed + 2);
   EXPECT_FALSE(Has(last));
 }
 

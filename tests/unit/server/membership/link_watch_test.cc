@@ -65,9 +65,15 @@ TEST_F(LinkWatchTest, AFutileHandOverIsNotRepeatedUntilTheRateFalls) {
   told_.clear();
   Pass(1000, 100);
   EXPECT_FALSE(watch_.IsSlow(voters_));
-  Pass(4, 30);
+  Pass(4, 20);
   EXPECT_TRUE(watch_.IsSlow(voters_));
   EXPECT_TRUE(watch_.MayBeFaster(second_));
+}
+
+TEST_F(LinkWatchTest, AnotherMixOfRequestsCausesNoHandOver) {
+  told_[second_] = 220;
+  Pass(20, 100);
+  EXPECT_FALSE(watch_.IsSlow(voters_));
 }
 
 TEST_F(LinkWatchTest, AnOverloadedLeaderDoesNotReturnToTheSlowServer) {
