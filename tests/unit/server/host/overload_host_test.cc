@@ -97,16 +97,16 @@ TEST_F(OverloadedHost, ARetryJoinsItsFirstAttempt) {
 }
 
 TEST_F(OverloadedHost, RetriesJoinHoweverManyWritesAreInFlight) {
-  constexpr kv::Sequence kWrites = 3000;
+  constexpr kv::Sequence kInFlight = 3000;
   StallFollowers(true);
   const raft::Index before = Stats().core.last_index;
-  for (kv::Sequence n = 0; n < 2 * kWrites; ++n) {
-    Submit(InSession(testing::Put("k", "v"), n % kWrites + 1));
+  for (kv::Sequence n = 0; n < 2 * kInFlight; ++n) {
+    Submit(InSession(testing::Put("k", "v"), n % kInFlight + 1));
   }
   StallFollowers(false);
   Pass(200);
-  EXPECT_EQ(Stats().core.last_index, before + kWrites);
-  EXPECT_EQ(Of(last_tag_).version, Of(last_tag_ - kWrites).version);
+  EXPECT_EQ(Stats().core.last_index, before + kInFlight);
+  EXPECT_EQ(Of(last_tag_).version, Of(last_tag_ - kInFlight).version);
 }
 
 TEST_F(OverloadedHost, AnotherKeyOrCallerGetsNoResultOfTheFirstAttempt) {
