@@ -48,6 +48,7 @@ class TightDisks : public Workload {
       for (int n = 0; n < kKeys; n += 2) undeleted_.insert(n);
       for (int n = 0; n < kKeys; n += 2) DeleteForGood(n);
     }
+    if (world_->NewestMap() == nullptr) return "no server runs";
     if (!undeleted_.empty()) {
       if (IsAnyReplicaEmpty()) EnlargeAndCompare();
       goals_.clear();  // they must include the deletes
