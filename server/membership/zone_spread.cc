@@ -220,18 +220,18 @@ std::vector<raft::NodeId> ChooseNewGroup(
 }
 
 bool SpreadsOverHosts(const kv::ClusterMap& map) {
-  return map.spread_over_hosts && kv::HostsWithoutZones(map) >= 3;
+  return map.feature_level >= kv::kOldestLevel &&
+         kv::HostsWithoutZones(map) >= 3;
 }
 
 std::string HostRiskNotice(const kv::ClusterMap& map, const std::string& host) {
   const size_t groups = kv::GroupsAtHostRisk(map, host).value_or(0);
   if (groups == 0) return "";
-  return absl::StrCat(
-      kv::Counted(groups, "group"), " would not survive the loss of host ",
-      host,
-      kv::HostsWithoutZones(map) < 3 ? "; surviving that takes three hosts"
-      : map.spread_over_hosts ? "; if this stays, add servers on other hosts"
-                              : "; run `kv739 rebalance hosts`");
+  return absl::StrCat(kv::Counted(groups, "group"),
+                      " would not survive the loss of host ", host,
+                      kv::HostsWithoutZones(map) < 3
+                          ? "; surviving that takes three hosts"
+                          : "; if this stays, add servers on other hosts");
 }
 
 std::optional<kv::ExchangeNodes> PlanExchange(

@@ -418,8 +418,8 @@ constexpr char kGroupRemoveHelp[] =
 
 constexpr char kRebalanceHelp[] =
     "The cluster moves slots automatically to balance its groups. A pause "
-    "stops new moves; moves in progress finish. After `hosts`, a cluster "
-    "without zones also spreads its voters over its hosts, as new clusters do.";
+    "stops new moves; moves in progress finish. A cluster without zones also "
+    "spreads its voters over its hosts, with or without `hosts`.";
 
 }  // namespace
 

@@ -61,16 +61,11 @@ TEST(Hosts, ANewClusterIsSpread) {
   }
 }
 
-TEST(Hosts, AnUpgradedClusterIsSpreadOnlyOnRequest) {
-  kv::ClusterMap map = Begun("aaabbbcccdddeee", {13});
-  EXPECT_TRUE(absl::IsFailedPrecondition(
-      kv::ApplyDirectoryChange(&map, kv::SpreadOverHosts{}).status()));
-  Apply(kv::RaiseLevel{kv::kHostLevel}, &map);
-  EXPECT_EQ(RisksAfterExchanges(&map), "ace");
-  EXPECT_THAT(HostRiskNotice(map, "a"),
-              ::testing::HasSubstr("rebalance hosts"));
+// A new cluster takes these steps too if its first leader is replaced.
+TEST(Hosts, AnUpgradedClusterIsSpreadToo) {
+  kv::ClusterMap map = Begun("aaabbbcccdddeee", {13, kv::kHostLevel});
+  EXPECT_THAT(HostRiskNotice(map, "a"), ::testing::HasSubstr("host a"));
   EXPECT_EQ(HostRiskNotice(map, "b"), "");
-  Apply(kv::SpreadOverHosts{}, &map);
   EXPECT_EQ(RisksAfterExchanges(&map), "");
 }
 
