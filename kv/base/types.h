@@ -58,7 +58,8 @@ Slot TagSlotOf(absl::string_view key);
 //  14  the map says whether voters are spread over hosts; replicas join hashes
 //      as they apply a write; a transaction may repeat a write of one key; the
 //      map has a group size; SCRIPT KILL reaches all servers
-inline constexpr uint32_t kFeatureLevel = 14;
+//  15  a cluster opens without its absent servers
+inline constexpr uint32_t kFeatureLevel = 15;
 // The previous release, which is the oldest that works beside this one.
 inline constexpr uint32_t kOldestLevel = 14;
 inline constexpr char kOldestRelease[] = "0.6.0";

@@ -166,6 +166,8 @@ struct ClusterMap {
   bool spread_over_hosts = false;
   // How many voters a group is filled up to. No group shrinks because of it.
   uint32_t group_size = kDefaultGroupSize;
+  // The cluster has opened while a listed server may never have run.
+  bool has_unseen_servers = false;
 
   bool operator==(const ClusterMap&) const = default;
 

@@ -56,7 +56,7 @@ constexpr auto kChange = [](auto& change) {
     Case<GroupSettled>(6, [](auto& c) { return Seq(kSettled(c), c.released); },
                        [](auto& c) { return c.released != 0; }),
     Case<RaiseLevel>(7, [](auto& c) { return Seq(c.level, c.epoch); },
-                     [](auto& c) { return c.generation == 0; }),
+                     [](auto& c) { return c.generation == 0 && !c.some_absent; }),
     Case<StartMove>(8, [](auto& c) { return Seq(c.to, c.first, SlotList(c.slots)); }),
     Case<CancelMove>(9, [](auto& c) { return Seq(c.id); }),
     Case<MoveEnded>(10, [](auto& c) { return Seq(c.id, c.taken); }),
@@ -71,7 +71,8 @@ constexpr auto kChange = [](auto& change) {
     Case<SetToken>(17, [](auto& c) { return kTokenLayout(c.token); }),
     Case<RemoveToken>(18, [](auto& c) { return Seq(c.name); }),
     Case<AddSiblings>(19, kNothing),
-    Case<RaiseLevel>(20, kRaise, [](auto& c) { return c.generation != 0 && !c.await_restore; }),
+    Case<RaiseLevel>(20, kRaise, [](auto& c) {
+      return c.generation != 0 && !c.await_restore && !c.some_absent; }),
     Case<RemoveNodes>(21, [](auto& c) {
       return Seq(NodeList(c.leaving), NodeList(c.staying), Targets(c.targets),
                  GroupIds(c.drained), GroupIds(c.kept), c.overlap); }),
@@ -79,7 +80,7 @@ constexpr auto kChange = [](auto& change) {
     Case<ChangeStandby>(35, kOneField),
     Case<RaiseLevel>(23, [](auto& c) {
       return Seq(kRaise(c), [&c](auto io) { return io.Set(c.await_restore, true); }); },
-                     [](auto& c) { return c.generation != 0; }),
+                     [](auto& c) { return c.generation != 0 && !c.some_absent; }),
     Case<ChangeRecovery>(24, kOneField),
     Case<SetZone>(25, [](auto& c) { return Seq(Fixed(c.node), c.zone); }),
     Case<SetLeaderZone>(26, [](auto& c) { return Seq(c.zone); }),
@@ -91,7 +92,11 @@ constexpr auto kChange = [](auto& change) {
     Case<RemoveNamespace>(31, kOneField),
     Case<MarkNamespace>(32, kOneField),
     Case<SpreadOverHosts>(33, kNothing),
-    Case<SetGroupSize>(34, [](auto& c) { return Seq(c.size); })));
+    Case<SetGroupSize>(34, [](auto& c) { return Seq(c.size); }),
+    Case<RaiseLevel>(36, [](auto& c) {
+      return Seq(kRaise(c), c.await_restore,
+                 [&c](auto io) { return io.Set(c.some_absent, true); }); }),
+    Case<NoteAllHaveRun>(37, kNothing)));
   // clang-format on
 };
 

@@ -65,6 +65,10 @@ class Applier {
   absl::Status operator()(const SetTarget& change);
   absl::Status operator()(const GroupSettled& change);
   absl::Status operator()(const RaiseLevel& change);
+  absl::Status operator()(const NoteAllHaveRun&) {
+    map_.has_unseen_servers = false;
+    return absl::OkStatus();
+  }
   absl::Status operator()(const StartMove& change);
   absl::Status operator()(const CancelMove& change);
   absl::Status operator()(const MoveEnded& change);
@@ -640,6 +644,9 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
   // Only a new cluster takes this step; see Replica::RaiseLevel().
   if (map_.feature_level < kGenerationLevel && change.level >= kHostLevel) {
     map_.spread_over_hosts = true;
+  }
+  if (map_.feature_level < kGenerationLevel) {
+    map_.has_unseen_servers = change.some_absent;
   }
   map_.feature_level = change.level;
   if (change.level >= kGenerationLevel && map_.generation == 0) {

@@ -140,7 +140,12 @@ struct RaiseLevel {
   // From level 6 on, if the map has no generation yet: sets
   // RestoreState::awaited.
   bool await_restore = false;
+  // Some nodes are absent, and may lack the level. A map that does not show
+  // that all have run gets ClusterMap::has_unseen_servers.
+  bool some_absent = false;
 };
+// Clears ClusterMap::has_unseen_servers.
+struct NoteAllHaveRun {};
 // Begins to move slots, in moves of at most kMaxSlotsOfMove, one after the
 // other in the order of the slots. Slots that `to` owns already are left out;
 // nothing when none remain. Refused: a feature level below 1; a group that is
@@ -299,7 +304,7 @@ using DirectoryChange =
                  AddSiblings, RemoveNodes, ChangeRestore, ChangeStandby,
                  ChangeRecovery, SetZone, SetLeaderZone, ExchangeNodes,
                  SetAddress, AddNamespace, ChangeNamespace, RemoveNamespace,
-                 MarkNamespace, SpreadOverHosts, SetGroupSize>;
+                 MarkNamespace, SpreadOverHosts, SetGroupSize, NoteAllHaveRun>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

@@ -39,6 +39,7 @@ constexpr uint8_t kUnusedMapFormat = 10;
 constexpr uint8_t kHostMapFormat = 11;
 constexpr uint8_t kGroupSizeMapFormat = 12;
 constexpr uint8_t kStandbyMapFormat = 13;  // the standby, before the tokens
+constexpr uint8_t kUnseenMapFormat = 14;   // the flag, after the standby
 constexpr size_t kChecksumBytes = 8;
 
 // As runs of slots with one owner.
@@ -135,6 +136,7 @@ auto MapBody(uint8_t format, auto& map) {
       If(format >= kHostMapFormat, map.spread_over_hosts),
       If(format >= kGroupSizeMapFormat, map.group_size, map.feature_level),
       If(format >= kStandbyMapFormat, map.restore.standby),
+      If(format >= kUnseenMapFormat, map.has_unseen_servers),
       If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
@@ -162,6 +164,7 @@ uint32_t LevelToRead(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
+  if (map.has_unseen_servers) return kUnseenMapFormat;
   if (map.restore.standby != Standby()) return kStandbyMapFormat;
   if (map.group_size != kDefaultGroupSize) return kGroupSizeMapFormat;
   if (map.spread_over_hosts) return kHostMapFormat;
@@ -308,7 +311,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kStandbyMapFormat) {
+  if (*format > kUnseenMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!Read(&in, MapIdentity(*format, *map))) return Malformed("map");

@@ -27,6 +27,8 @@ constexpr uint8_t kFormatWithOldValue = 2;
 // kOpenSession or a write with a session as above, then: flags [caller's id]
 // [sessions_from, of kOpenSession] [old value, as in format 2]
 constexpr uint8_t kFormatWithCaller = 3;
+// kDirectory as in format 1, for Command::stops_old_servers.
+constexpr uint8_t kStoppingFormat = 4;
 constexpr uint8_t kJoinsHashesBit = 0x80;  // added to any of these formats
 constexpr uint8_t kOldValueFlag = 1;
 constexpr uint8_t kCallerIdFlag = 2;
@@ -140,7 +142,8 @@ void AppendCaller(const Command& c, std::string* out) {
 
 uint8_t CommandFormat(const Command& c) {
   if (c.caller) return kFormatWithCaller;
-  return c.old ? kFormatWithOldValue : kFormat;
+  if (c.old) return kFormatWithOldValue;
+  return c.stops_old_servers ? kStoppingFormat : kFormat;
 }
 
 bool DecodeCommandFields(Reader* in, Command* c) {
@@ -304,12 +307,14 @@ absl::Status DecodeCommand(absl::string_view bytes, Command* command) {
   uint8_t op = 0;
   command->joins_hashes = in.Byte(&format) && (format & kJoinsHashesBit) != 0;
   format &= ~kJoinsHashesBit;
-  if (format < kFormat || format > kFormatWithCaller) {
+  if (format < kFormat || format > kStoppingFormat) {
     return absl::InvalidArgumentError("command has an unknown format");
   }
   if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");
   command->op = static_cast<Op>(op);
+  command->stops_old_servers = format == kStoppingFormat;
   if (!DecodeCommandFields(&in, command) ||
+      (format == kStoppingFormat && command->op != Op::kDirectory) ||
       (format == kFormatWithOldValue && !DecodeOldValue(&in, command)) ||
       (format == kFormatWithCaller && !DecodeCaller(&in, command)) ||
       !in.done()) {

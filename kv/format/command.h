@@ -99,6 +99,9 @@ struct Command {
   uint64_t weight = 1;
   // From feature level 14 on: it sees a large hash as one value.
   bool joins_hashes = false;
+  // Of kDirectory: a release below feature level 15 stops at this entry. It
+  // would otherwise skip a change that it does not know, and diverge.
+  bool stops_old_servers = false;
 };
 
 // A restore's transaction, or an extended one that has only blind puts.

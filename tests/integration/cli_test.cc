@@ -137,8 +137,8 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
   ASSERT_EQ(json["groups"].size(), 1u);
   EXPECT_EQ(json["groups"][0]["members"].size(), 5u);
   EXPECT_EQ(json["servers"].size(), 5u);
-  EXPECT_EQ(json["feature_level"], 14);
-  EXPECT_EQ(json["servers"][0]["feature_level"], 14);
+  EXPECT_EQ(json["feature_level"], 15);
+  EXPECT_EQ(json["servers"][0]["feature_level"], 15);
   const int leader = cluster().WaitForLeader(cluster().only_group());
   ASSERT_GE(leader, 0);
   EXPECT_EQ(Run({"ping"}).code, kOk);

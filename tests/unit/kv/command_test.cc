@@ -90,6 +90,14 @@ TEST(Command, FormIsFixed) {
                         31));
 }
 
+TEST(Command, AChangeThatStopsOldServersHasAFormatOfItsOwn) {
+  Command change = Make(Op::kDirectory);
+  change.stops_old_servers = true;
+  const std::string bytes = EncodeCommand(change);
+  EXPECT_EQ(bytes, "\x04" + EncodeCommand(Make(Op::kDirectory)).substr(1));
+  EXPECT_EQ(EncodeCommand(*DecodeCommand(bytes)), bytes);
+}
+
 TEST(Command, DecodedViewsPointIntoTheBytes) {
   const std::string bytes = EncodeCommand(Make(Op::kPut));
   const absl::StatusOr<Command> c = DecodeCommand(bytes);

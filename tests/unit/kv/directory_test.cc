@@ -1102,6 +1102,28 @@ TEST(DirectoryCodec, AMapOfLevelOneGetsItsGenerationOnce) {
   EXPECT_FALSE(CheckClusterMap(*raised).ok());
 }
 
+TEST(DirectoryCodec, ARaiseWithAbsentServersIsRememberedUntilAllHaveRun) {
+  const ClusterMap first = MapOf({3});
+  const std::string raise =
+      EncodeDirectoryChange(RaiseLevel{15, 0, 77, true, /*some_absent=*/true});
+  EXPECT_EQ(absl::BytesToHexString(raise), "01240f004d0000000000000001");
+  const auto map = ApplyDirectoryChange(&first, *DecodeDirectoryChange(raise));
+  ASSERT_TRUE(map.ok());
+  EXPECT_TRUE(map->has_unseen_servers);
+  EXPECT_TRUE(map->restore.awaited);
+  const std::string bytes = EncodeClusterMap(*map);
+  EXPECT_EQ(absl::BytesToHexString(bytes.substr(0, 2)), "0e0f");
+  EXPECT_EQ(*DecodeClusterMap(bytes), *map);
+  EXPECT_EQ(EncodeDirectoryChange(NoteAllHaveRun{}), "\x01\x25");
+  EXPECT_FALSE(
+      ApplyDirectoryChange(&*map, NoteAllHaveRun{})->has_unseen_servers);
+
+  // Level 2 has shown that all have run.
+  const auto old = ApplyDirectoryChange(&first, RaiseLevel{2, 0, 76});
+  EXPECT_FALSE(ApplyDirectoryChange(&*old, *DecodeDirectoryChange(raise))
+                   ->has_unseen_servers);
+}
+
 TEST(DirectoryCodec, MovesThatMakeNoSenseAreRefused) {
   const ClusterMap good = MapWithMoves();
   ASSERT_TRUE(CheckClusterMap(good).ok()) << CheckClusterMap(good);
