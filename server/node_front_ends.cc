@@ -10,7 +10,6 @@
 #include "absl/strings/str_split.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "kv739/version.h"
-#include "server/admission/closed_keys.h"
 #include "server/console_url.h"
 #include "server/log/logging.h"
 #include "server/os/local_address.h"
@@ -127,9 +126,7 @@ absl::Status NodeFrontEnds::StartMetrics() {
   parts.wal = [this] { return storage_->wal_stats(); };
   parts.peers = [this] { return PeerStats(); };
   parts.condition = [this] { return replication_->ReadCondition(); };
-  parts.restore = [this] {
-    return RestoreStateOf(*maps_.Get(), settings_.await_restore);
-  };
+  parts.restore = [this] { return maps_.Get()->restore; };
   parts.namespaces = [this] { return maps_.Get()->namespaces; };
   parts.refused_clients = [this] { return rpc_->RefusedClients(); };
   parts.requests = rpc_->dispatcher()->counts();

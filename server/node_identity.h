@@ -34,7 +34,6 @@ class NodeIdentity {
   const kv::NodeInfo& self() const { return membership_.self; }
   // Has the replicas of a new data directory.
   const kv::ClusterMap& first_map() const { return membership_.first; }
-  bool begins() const { return membership_.kind == Membership::Kind::kBegin; }
   DataDirectory* directory() const { return membership_.directory.get(); }
   MapHolder* maps() { return &maps_; }
   const Credentials& credentials() const { return credentials_; }

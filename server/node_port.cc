@@ -6,6 +6,7 @@
 #include "kv/cluster/zone_layout.h"
 #include "server/join/node_questions.h"
 #include "server/log/logging.h"
+#include "server/membership/peer_levels.h"
 #include "server/membership/zone_spread.h"
 #include "server/node_replication.h"
 #include "server/os/open_files.h"
@@ -21,7 +22,6 @@ absl::Status NodeReplication::Listen() {
   options.also_listen = config_.also_listen;
   options.address = self_.address.ToString();
   options.tick_ms = settings_.tick_ms;
-  options.await_restore = settings_.await_restore;
   options.client_sockets = &client_sockets_;
   options.access = credentials_.access;
   options.tls_connection_age_s = settings_.tls_grpc_connection_age_s;
@@ -64,6 +64,10 @@ absl::Status NodeReplication::Listen() {
       problems.emplace_back(
           "a recovery is in progress; finish it with `kv739 recover apply`");
     }
+    for (const PeerState& peer : rpc_->Peers()) {
+      if (peer.too_old) problems.push_back(DescribeOldPeer(peer.address));
+    }
+    if (!maps_.Get()->opened()) problems.emplace_back(kNotOpened);
     return problems;
   };
   options.notices = [this] {

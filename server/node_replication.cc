@@ -8,7 +8,6 @@
 #include "absl/time/clock.h"
 #include "kv/net/address_hints.h"
 #include "kv/request/recovery.h"
-#include "server/admission/closed_keys.h"
 #include "server/base/durable_file.h"
 #include "server/config/store_sizes.h"
 #include "server/host/host_options.h"
@@ -30,7 +29,7 @@ uint64_t ProcessorNanos() {
 }
 
 void LogAwaitRestore(const kv::ClusterMap& map) {
-  if (RestoreStateOf(map, /*await_restore=*/true).awaited) {
+  if (map.generation == 0 || map.restore.awaited) {
     LogInfo(
         EventType::kBackup,
         "--await-restore: a new cluster serves no keys until `kv739 restore "
@@ -70,6 +69,9 @@ void NodeReplication::KeepMaps() {
   maps_.Listen([this] {
     map_saver_->OnNewMap();
     KeepLevel();
+    if (maps_.Get()->AllServersHaveRun() && !vouched_deleted_.exchange(true)) {
+      background_->Run([this] { directory_->DeleteVouched(); });
+    }
     forwarder_->OnNewMap();
   });
   map_saver_->OnNewMap();
@@ -139,7 +141,6 @@ absl::Status NodeReplication::StartHost() {
   HostOptions options = MakeHostOptions(settings_, self_.id);
   options.snapshot.min_gap_ms = Staggered(options.snapshot.min_gap_ms);
   options.zone = config_.zone;
-  options.resumed = !identity_->begins();
   options.vouched = !directory_->Vouched().empty();
   options.take_redis_batch = [this](Operation* batch) {
     return redis_batches_->Take(batch);
@@ -242,8 +243,7 @@ absl::Status NodeReplication::AwaitSingle() {
   if (address_keeper_ == nullptr) return absl::OkStatus();
   const absl::Time end = MonotonicTime() + absl::Seconds(5);
   while (identity_->HasOnlyCopy() && MonotonicTime() < end &&
-         (!host_->AllGroupsHaveLeader() ||
-          maps_.Get()->feature_level < kv::kFeatureLevel)) {
+         !(host_->AllGroupsHaveLeader() && maps_.Get()->opened())) {
     absl::SleepFor(absl::Milliseconds(10));
   }
   return address_keeper_->Await(config_.membership.cancel);

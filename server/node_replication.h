@@ -93,6 +93,7 @@ class NodeReplication {
   const Credentials& credentials_;
 
   std::atomic<uint32_t> kept_level_{0};
+  std::atomic<bool> vouched_deleted_{false};
   const ReadinessSources readiness_sources_ = MakeReadinessSources();
   ReadinessMonitor readiness_;
   DeviceRandom random_;

@@ -141,8 +141,8 @@ ClusterMap InitialClusterMap(const ClusterFile& file) {
     if (!KV739_PLANTED(M12_size_is_not_in_the_cluster_id)) {
       absl::StrAppend(&all, "group_size=", map.group_size, "\n");
     }
-    // A higher level would claim that all servers have run.
-    map.feature_level = KV739_PLANTED(M12_high_first_level) ? kFeatureLevel : 1;
+    // The map's encoding has a group size only above level 0.
+    map.feature_level = 1;
   }
   const size_t count = map.nodes.size();
   // A client's file may name fewer servers than a group has.

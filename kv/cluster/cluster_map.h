@@ -171,6 +171,14 @@ struct ClusterMap {
 
   bool operator==(const ClusterMap&) const = default;
 
+  // False in a new cluster, and in one of an older release, until group 0 has
+  // raised the level. See docs/internals/identity.md, "Opening a cluster".
+  bool opened() const { return feature_level >= kOldestLevel; }
+  // Earlier releases drew the generation only when all servers were connected.
+  bool AllServersHaveRun() const {
+    return generation != 0 && !has_unseen_servers;
+  }
+
   const NodeInfo* FindNode(raft::NodeId id) const;
   // The one that has the address now: a node that has left gives it up.
   const NodeInfo* FindNode(const Address& address) const;

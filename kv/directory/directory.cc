@@ -646,7 +646,8 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
     map_.spread_over_hosts = true;
   }
   if (map_.feature_level < kGenerationLevel) {
-    map_.has_unseen_servers = change.some_absent;
+    map_.has_unseen_servers =
+        change.some_absent && !KV739_PLANTED(M12_opening_hides_late_servers);
   }
   map_.feature_level = change.level;
   if (change.level >= kGenerationLevel && map_.generation == 0) {

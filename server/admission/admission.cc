@@ -27,7 +27,17 @@ Rejection RejectInGroup(const Operation& operation, kv::Code code,
   return rejection;
 }
 
-// A cluster that has just come up reaches its level in a moment, so the client
+// A cluster opens in a moment, so the client retries. A stale read writes
+// nothing, but must not find a key missing that is yet to be restored.
+Rejection OpeningRule(const Admission& admission, Operation& operation) {
+  if (admission.map.opened() || operation.action == kv::Action::kDirectory ||
+      (operation.stale && !admission.options.await_restore)) [[likely]] {
+    return std::nullopt;
+  }
+  return RejectInGroup(operation, kv::Code::kUnavailable, kNotOpened);
+}
+
+// The level rises in a moment after the last server is upgraded, so the client
 // retries unless a server is known to be too old.
 Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
   operation.DropBlindBelow(admission.map.feature_level);
@@ -50,12 +60,10 @@ Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
 Rejection ClosedKeysRule(const Admission& admission, Operation& operation) {
   const kv::ClusterMap& map = admission.map;
   operation.map_epoch = map.epoch;
-  const bool will_wait = WillAwaitRestore(map, admission.options.await_restore);
-  if (!will_wait && !map.restore.RejectsClients() && operation.restore == 0)
-      [[likely]] {
+  if (!map.restore.RejectsClients() && operation.restore == 0) [[likely]] {
     return std::nullopt;
   }
-  std::string why = WhyClosed(map, RestoreStateOf(map, will_wait), &operation);
+  std::string why = WhyClosed(map, &operation);
   if (why.empty()) return std::nullopt;
   return RejectInGroup(operation, kv::Code::kUnavailable, std::move(why));
 }
@@ -111,8 +119,8 @@ Rejection Admission::ApplyRules(Operation& operation) const {
                         kv::AnyStep(operation, [](const kv::Step& step) {
                           return step.row().needs_disk_space;
                         });
-  return FirstRejection<FeatureLevelRule, ClosedKeysRule, NamespaceTtlRule>(
-      *this, operation);
+  return FirstRejection<OpeningRule, FeatureLevelRule, ClosedKeysRule,
+                        NamespaceTtlRule>(*this, operation);
 }
 
 }  // namespace kv739::server

@@ -77,8 +77,8 @@ std::string WhyRangeIsClosed(const kv::ClusterMap& map,
 
 }  // namespace
 
-std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
-                      Operation* operation) {
+std::string WhyClosed(const kv::ClusterMap& map, Operation* operation) {
+  const kv::RestoreState& state = map.restore;
   if (operation->restore != 0) {
     return state.running && state.running->id == operation->restore
                ? ""

@@ -10,22 +10,9 @@
 
 namespace kv739::server {
 
-// A new cluster's map cannot say that it waits before it has its level. With
-// hash tags it begins at level 1.
-inline bool WillAwaitRestore(const kv::ClusterMap& map, bool await_restore) {
-  return await_restore && map.feature_level < kv::kGenerationLevel;
-}
-inline kv::RestoreState RestoreStateOf(const kv::ClusterMap& map,
-                                       bool await_restore) {
-  return WillAwaitRestore(map, await_restore)
-             ? kv::RestoreState{.awaited = true}
-             : map.restore;
-}
-
 // Why the request must wait, or "". It is valid and routed. A scan that runs
 // into closed slots is made to end before them.
-std::string WhyClosed(const kv::ClusterMap& map, const kv::RestoreState& state,
-                      Operation* operation);
+std::string WhyClosed(const kv::ClusterMap& map, Operation* operation);
 
 }  // namespace kv739::server
 

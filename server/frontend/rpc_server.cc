@@ -122,13 +122,12 @@ absl::Status RpcServer::Listen() {
   key_value_ = std::make_unique<KeyValueService>(
       loop_.get(), options_.key_value, options_.forward_by_default);
   cluster_ = std::make_unique<ClusterService>(
-      loop_.get(),
-      ClusterService::Node{
-          options_.transport.cluster_id, options_.transport.self,
-          options_.address, [this] { return healthy_; }, options_.problems,
-          options_.notices, options_.tick_ms, options_.await_restore,
-          options_.resources, options_.slow_log, options_.history,
-          options_.transport.strangers, options_.encryption});
+      loop_.get(), ClusterService::Node{
+                       options_.transport.cluster_id, options_.transport.self,
+                       options_.address, [this] { return healthy_; },
+                       options_.problems, options_.notices, options_.tick_ms,
+                       options_.resources, options_.slow_log, options_.history,
+                       options_.transport.strangers, options_.encryption});
   admin_ = std::make_unique<AdminService>(loop_.get(), options_.admin);
   health_ = std::make_unique<HealthService>(loop_.get());
   poller_ = std::make_unique<Poller>();

@@ -53,8 +53,7 @@ struct RpcServerOptions {
   std::string also_listen;  // a further one; empty: none
   std::string address;      // what status calls this node; empty: `listen`
   uint32_t tick_ms = 20;
-  uint64_t generation = 0;     // of the map that the server starts with
-  bool await_restore = false;  // as in HostOptions
+  uint64_t generation = 0;  // of the map that the server starts with
   // One message from a client. A larger one fails its call with
   // RESOURCE_EXHAUSTED.
   int max_receive_bytes = kMaxRequestBytes;

@@ -67,7 +67,6 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   };
   options.keeper.replace_after_ticks = ticks(settings.replace_after_s);
   options.keeper.candidate_timeout_ticks = ticks(settings.candidate_timeout_s);
-  options.first_session_wait_ticks = ticks(3);
   options.balance.enabled = settings.balance_leaders;
   options.balance.look_ticks = std::max<uint64_t>(1, 1000 / settings.tick_ms);
   options.balance.rest_ticks = ticks(10);

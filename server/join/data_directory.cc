@@ -20,7 +20,6 @@
 #include "kv/base/types.h"
 #include "kv/store/space_ledger.h"
 #include "server/base/durable_file.h"
-#include "server/base/first_level.h"
 #include "server/base/identity_file.h"
 #include "server/join/encryption.h"
 #include "server/log/logging.h"
@@ -269,6 +268,7 @@ class PosixDataDirectory : public DataDirectory {
     return WriteFileDurably(File(kVouched), FormatPeers(vouched));
   }
   PeerIncarnations Vouched() const override { return vouched_; }
+  void DeleteVouched() override { ::unlink(File(kVouched).c_str()); }
   absl::Status KeepLevel(uint32_t level) override;
   bool HasMet(raft::NodeId peer) const override {
     const absl::MutexLock lock(&mutex_);
@@ -367,8 +367,6 @@ class PosixDataDirectory : public DataDirectory {
   }
 
   absl::Status OpenVouched() {
-    if (const absl::MutexLock lock(&mutex_); AllServersHaveRun(level_))
-      return absl::OkStatus();  // it is no longer needed
     const auto text = ReadWholeFile(File(kVouched), kMaxPeersBytes);
     if (absl::IsNotFound(text.status())) return absl::OkStatus();
     if (!text.ok()) return absl::DataLossError(text.status().message());

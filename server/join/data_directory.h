@@ -85,6 +85,8 @@ class DataDirectory {
     return absl::UnimplementedError("this directory cannot save them");
   }
   virtual PeerIncarnations Vouched() const { return {}; }
+  // Once all servers have run, no later start needs them. Any thread; blocks.
+  virtual void DeleteVouched() {}
 
   // They accept plaintext only if `identity` says that some may remain.
   virtual kv::Keyring keys() const { return {}; }

@@ -8,7 +8,6 @@
 #include "absl/strings/str_join.h"
 #include "kv/base/plural.h"
 #include "raft/planted.h"
-#include "server/base/first_level.h"
 #include "server/base/identity_file.h"
 
 namespace kv739::server {
@@ -113,10 +112,10 @@ constexpr NewIdRule kNewIdRules[] = {
        });
      }},
     // In a large cluster only its neighbors have met it, and they may be lost.
-    {"the feature level shows that all servers have run",
+    {"the cluster map shows that all servers have run",
      [](const Evidence& e) {
        return e.map.nodes.size() > e.full_mesh_servers &&
-              AllServersHaveRun(e.map.feature_level) &&
+              e.map.AllServersHaveRun() &&
               !KV739_PLANTED(M9_distant_servers_are_believed);
      }},
     {"the cluster map has its address, but the cluster file does not",

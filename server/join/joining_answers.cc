@@ -3,7 +3,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
-#include "server/base/first_level.h"
 #include "server/base/identity_file.h"
 #include "server/join/joining.h"
 
@@ -20,9 +19,7 @@ InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
   // Only of one that it knows: others would be remembered by this.
   answer.met_as_another = answer.met && incarnation != 0 &&
                           !own.CheckPeer(node->id, incarnation).ok();
-  if (!AllServersHaveRun(answer.map->feature_level)) {
-    answer.vouched = own.Vouched();
-  }
+  if (!answer.map->AllServersHaveRun()) answer.vouched = own.Vouched();
   return answer;
 }
 

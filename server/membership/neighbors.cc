@@ -8,7 +8,6 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/directory/directory.h"
 #include "raft/planted.h"
-#include "server/base/first_level.h"
 
 namespace kv739::server {
 namespace {
@@ -59,14 +58,13 @@ void Neighbors::ReadMap() {
       }));
   const bool is_new = now_ms_ < kNewClusterMs;
   const bool vouched =
-      options_.vouched && !AllServersHaveRun(map.feature_level) &&
+      options_.vouched &&
       (is_new || !KV739_PLANTED(M9_vouched_servers_connect_to_all));
-  const bool has_rosters = map.feature_level >= kv::kNeighborLevel;
-  const bool sparse =
-      servers > options_.full_mesh_servers && (has_rosters || vouched);
+  const bool sparse = servers > options_.full_mesh_servers &&
+                      (map.AllServersHaveRun() || vouched);
   const kv::GroupInfo* const directory = map.FindGroup(kv::kDirectoryGroup);
   all_ = !sparse || directory == nullptr || directory->Concerns(options_.self);
-  reports_ = all_ && sparse && (has_rosters || !is_new);
+  reports_ = all_ && sparse && (map.opened() || !is_new);
   if (!reports_) whole_roster_at_ms_.clear();
   std::erase_if(rosters_, [&](const auto& roster) {
     return all_ || !directory->Concerns(roster.first);

@@ -4,10 +4,10 @@
 //   - the members of group 0, whose own neighbors are all servers,
 //   - the servers with a free place, while one of its groups may need one,
 //   - for kLingerMs, every server that it has a message for.
-// In a small cluster, and in one with servers of an earlier release, all
-// servers are neighbors. So they are while a server has never run, because only
-// those that have met a server can then tell that it has lost its disk. After a
-// vouched start (server/join/vouching.h), they can tell without meeting it.
+// In a small cluster, all servers are neighbors. So they are while a server has
+// never run, because only those that have met a server can then tell that it
+// has lost its disk. After a vouched start (server/join/vouching.h), they can
+// tell without meeting it.
 //
 // The members of group 0 tell the others which servers they are connected to,
 // and from which host (NodeMessage::Kind::kRoster). So IsThere() and Hosts()

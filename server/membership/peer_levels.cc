@@ -16,23 +16,33 @@ void PeerLevels::Said(raft::NodeId peer, uint32_t level) {
   }
 }
 
-std::optional<kv::RaiseLevel> PeerLevels::Decide(
+std::optional<kv::DirectoryChange> PeerLevels::Decide(
     const kv::ClusterMap& map) const {
-  if (map.feature_level >= kv::kFeatureLevel) return std::nullopt;
-  uint32_t common = kv::kFeatureLevel;
+  if (map.feature_level >= kv::kFeatureLevel && !map.has_unseen_servers) {
+    return std::nullopt;
+  }
+  kv::RaiseLevel raise{kv::kFeatureLevel, map.epoch};
   for (const kv::NodeInfo& node : map.nodes) {
     if (node.id == self_ || node.state == kv::NodeState::kLeft) continue;
-    if (!transport_->Connected(node.id)) return std::nullopt;
+    if (!transport_->Connected(node.id)) {
+      if (map.opened() && !KV739_PLANTED(O8_level_that_a_server_lacks)) {
+        return std::nullopt;
+      }
+      raise.some_absent = true;
+      continue;
+    }
     const std::lock_guard lock(mutex_);
     const auto it = levels_.find(node.id);
-    if (it == levels_.end()) {
-      if (KV739_PLANTED(O8_level_that_a_server_lacks)) continue;
-      return std::nullopt;
-    }
-    common = std::min(common, it->second);
+    if (it == levels_.end()) return std::nullopt;
+    raise.level = std::min(raise.level, it->second);
   }
-  if (common <= map.feature_level) return std::nullopt;
-  return kv::RaiseLevel{common, map.epoch};
+  if (map.has_unseen_servers) return kv::NoteAllHaveRun{};
+  // The previous release cannot apply a raise that leaves servers out.
+  if (raise.level <= map.feature_level ||
+      (raise.some_absent && raise.level < kv::kFeatureLevel)) {
+    return std::nullopt;
+  }
+  return raise;
 }
 
 std::vector<std::string> PeerLevels::Below(const kv::ClusterMap& map,

@@ -3,6 +3,7 @@
 //
 // A node that is away counts as one that knows nothing new: it may come back
 // with the program that it had. So may one that leaves and is needed still.
+// Only a cluster that has not opened yet does not wait for such nodes.
 //
 // Threads: any.
 #ifndef KV739_SERVER_PEER_LEVELS_H_
@@ -22,6 +23,10 @@
 
 namespace kv739::server {
 
+inline constexpr char kNotOpened[] =
+    "the cluster has not opened yet: group 0 needs a leader, and all running "
+    "servers need this release";
+
 class PeerLevels {
  public:
   // `transport` outlives it.
@@ -30,7 +35,7 @@ class PeerLevels {
 
   void Said(raft::NodeId peer, uint32_t level);
   // What the directory is to record, if anything; for the leader of group 0.
-  std::optional<kv::RaiseLevel> Decide(const kv::ClusterMap& map) const;
+  std::optional<kv::DirectoryChange> Decide(const kv::ClusterMap& map) const;
   // The addresses of the servers that have announced a lower level.
   std::vector<std::string> Below(const kv::ClusterMap& map,
                                  uint32_t level) const;

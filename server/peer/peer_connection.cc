@@ -130,6 +130,7 @@ void PeerConnection::Attach() {
     link_->queue_bytes += queue_bytes_;
   }
   link_->process = their_process_;
+  attached_at_ = Poller::NowNanos();
   owner_->OnLevel(theirs_.from, 0);
   confirmed_.store(true);
   ++link_->connects;
@@ -195,6 +196,11 @@ void PeerConnection::CheckTime(uint64_t now_nanos) {
         greeted ? "timed out waiting for data"
                 : "timed out waiting for the hello frame"));
     return;
+  }
+  // Release 0.1.0 says no level.
+  if (greeted && their_level_ == 0 &&
+      now_nanos > attached_at_ + Nanos(kMaxGreeting)) {
+    return RejectAsTooOld();
   }
   if (answers_.Gone(stream_.fd(), now_nanos)) {
     End(absl::UnavailableError("the peer's host is not responding"));
@@ -313,10 +319,21 @@ void PeerConnection::HearEpoch(uint64_t map_epoch) {
 
 void PeerConnection::HearLevel(uint32_t level) {
   if (level == 0 || level == their_level_) return;
+  if (level < kv::kOldestLevel) return RejectAsTooOld();
   their_level_ = level;
+  link_->too_old = false;
   owner_->OnLevel(theirs_.from, level);
   // The opening side has said its own.
   if (!expected_) Announce(/*anyway=*/true);
+}
+
+void PeerConnection::RejectAsTooOld() {
+  const std::string why = DescribeOldPeer(link_->address());
+  ++link_->refused;
+  if (!link_->too_old.exchange(true)) {
+    LogWarn(EventType::kMembership, "peer rejected: ", why);
+  }
+  Reject(absl::FailedPreconditionError(why));
 }
 
 absl::Status PeerConnection::Receive(absl::string_view payload) {
@@ -327,6 +344,7 @@ absl::Status PeerConnection::Receive(absl::string_view payload) {
     return absl::InvalidArgumentError("malformed batch of messages");
   }
   HearLevel(read_batch_.feature_level());
+  if (ended_) return absl::OkStatus();
   if (read_batch_.process() != 0) link_->process = read_batch_.process();
   if (read_batch_.backlog()) owner_->OnBacklog(theirs_.from);
   // First: a map may explain the messages of groups.
@@ -358,22 +376,20 @@ absl::Status PeerConnection::ReceiveNodeMessages() {
 }
 
 void PeerConnection::ReceiveMessages() {
-  if (read_batch_.messages().empty()) return;
-  std::vector<GroupMessage> messages;
-  messages.reserve(static_cast<size_t>(read_batch_.messages_size()));
+  received_.reserve(static_cast<size_t>(read_batch_.messages_size()));
   for (wire::GroupMessage& in : *read_batch_.mutable_messages()) {
     absl::StatusOr<GroupMessage> message = DecodeMessage(&in);
     if (in.has_heartbeat() || in.has_heartbeat_response()) OnHeartbeat();
     if (message.ok()) {
-      messages.push_back(*std::move(message));
+      received_.push_back(*std::move(message));
     } else {
       // Of a newer peer, or nonsense: the others may still be of use.
       ++link_->malformed_messages;
     }
   }
-  link_->received_messages += messages.size();
-  if (messages.empty()) return;
-  owner_->AddMessages(theirs_.from, std::move(messages));
+  if (their_level_ == 0 || received_.empty()) return;
+  link_->received_messages += received_.size();
+  owner_->AddMessages(theirs_.from, std::exchange(received_, {}));
 }
 
 // ---- sending ----

@@ -170,6 +170,7 @@ class PeerConnection : public Poller::Watcher,
   void NoteBacklog();
   void HearEpoch(uint64_t map_epoch);
   void HearLevel(uint32_t level);
+  void RejectAsTooOld();
   absl::Status Receive(absl::string_view payload);
   absl::Status ReceiveNodeMessages();
   void ReceiveMessages();
@@ -208,6 +209,9 @@ class PeerConnection : public Poller::Watcher,
   PeerIdentity theirs_;
   uint64_t their_epoch_ = 0;
   uint32_t their_level_ = 0;
+  uint64_t attached_at_ = 0;
+  // Messages of groups wait here until the other side has said its level.
+  std::vector<GroupMessage> received_;
   uint64_t their_process_ = 0;
   std::shared_ptr<PeerLink> claimed_;  // by the hello; becomes link_
   // The first batch and its epoch, while its process is being verified.

@@ -2,10 +2,19 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "kv/base/types.h"
 #include "server/os/local_address.h"
 #include "server/peer/peer_connection.h"
 
 namespace kv739::server {
+
+std::string DescribeOldPeer(const std::string& address) {
+  return absl::StrCat(
+      address, " runs a release before ", kv::kOldestRelease,
+      ", which cannot work beside this one: upgrade all servers to ",
+      kv::kOldestRelease, " first, or stop all, upgrade them and start them");
+}
 
 PeerLink::PeerLink(raft::NodeId id, std::string address)
     : id_(id), address_(std::move(address)) {}
@@ -60,6 +69,7 @@ PeerState PeerLink::State() const {
   state.malformed_messages = malformed_messages.load();
   state.connects = connects.load();
   state.refused = refused.load();
+  state.too_old = too_old.load();
   const std::lock_guard lock(mutex_);
   state.remote_host = remote_host_;
   return state;

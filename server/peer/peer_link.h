@@ -37,7 +37,11 @@ struct PeerState {
   uint64_t connects = 0;            // connections that came up
   uint64_t refused = 0;             // those of a wrong identity
   std::string remote_host;          // numeric, of the latest connection
+  bool too_old = false;             // it was rejected for its release
 };
+
+// Why a peer below kv::kOldestLevel is rejected, and what to do about it.
+std::string DescribeOldPeer(const std::string& address);
 
 class PeerLink {
  public:
@@ -77,6 +81,7 @@ class PeerLink {
   std::atomic<uint64_t> malformed_messages{0};
   std::atomic<uint64_t> connects{0};
   std::atomic<uint64_t> refused{0};
+  std::atomic<bool> too_old{false};
 
  private:
   const raft::NodeId id_;

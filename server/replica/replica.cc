@@ -344,7 +344,9 @@ void Replica::Tick(uint64_t now_nanos, uint64_t now, const NodePulse& nodes) {
   TickStall();
   snapshots_->Tick();
   snapshots_->receiver().WatchSender(nodes, now_nanos);
-  for (const auto& task : tasks_) task->Tick();
+  if (MayRunTasks()) {
+    for (const auto& task : tasks_) task->Tick();
+  }
   if (transfer_done_) ++transfer_ticks_;
 }
 
@@ -369,7 +371,8 @@ bool Replica::HasNoDuties() const {
   if (!core_->IsLeader()) return true;
   const bool bootstrapped =
       group_ != kv::kDirectoryGroup || machine_->directory() != nullptr;
-  return bootstrapped && keeper_.status().state == KeeperState::kSettled;
+  return opened_ && bootstrapped &&
+         keeper_.status().state == KeeperState::kSettled;
 }
 
 raft::Index Replica::VotesSince() const {
@@ -405,9 +408,6 @@ absl::Status Replica::Finish(Turn& turn) {
   // The requests of this turn came before this moment.
   core_->SetTime(turn.now_nanos);
   context_.tasks_requested = task_yielded_ = false;
-  for (Operation& open : writes_.TakeFirstSessions()) {
-    Request(std::move(open), turn);
-  }
   writes_.ReleaseHeld(!core_->IsLeader());
   writes_.ReleaseFitting(!core_->IsLeader(), turn);
   writes_.Propose(turn);
@@ -439,8 +439,14 @@ absl::Status Replica::Finish(Turn& turn) {
   return absl::OkStatus();
 }
 
+bool Replica::MayRunTasks() {
+  opened_ = opened_ || context_.maps->Get()->opened();
+  return opened_ || !core_->IsLeader();
+}
+
 void Replica::RunTasks() {
   context_.own->RunCallbacks();
+  if (!MayRunTasks()) return;
   if (machine_->clock().set_at &&
       std::exchange(tasks_saw_, core_->applied()) != core_->applied()) {
     for (const auto& task : tasks_) task->OnProgress();

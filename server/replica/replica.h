@@ -162,8 +162,9 @@ class Replica {
   bool HasNoDuties() const;
   // Of a quiet one: wakes it when a node is silent that it needs.
   void WatchNodes(const NodePulse& nodes);
-  // Of the directory's leader, when all servers know a higher feature level.
-  void RaiseLevel(const kv::ClusterMap& map, DirectoryClient* directory);
+  // Of the directory's leader: opens the cluster, and raises its level.
+  void RaiseLevel(const kv::ClusterMap& map, const PeerLevels& levels);
+  void ProposeChange(const kv::DirectoryChange& change, bool stops_old_servers);
   // Of the directory's leader: the next step towards groups that fit the
   // servers, with equal numbers of slots.
   void Plan(const kv::ClusterMap& map, uint64_t now_ticks,
@@ -172,6 +173,8 @@ class Replica {
   bool OfferBatch(Operation* batch, Turn& turn);
   ReplicaTask& TaskFor(const Operation& request);
   void UpdateClock(Turn& turn);
+  // A leader's tasks wait until the cluster has opened.
+  bool MayRunTasks();
   void RunTasks();
   void TakeReady(Turn& turn);
   void OnSoftState(const raft::SoftState& soft, Turn& turn);
@@ -227,6 +230,7 @@ class Replica {
   std::map<uint64_t, absl::AnyInvocable<void()>> fetches_;  // their callbacks
   bool task_yielded_ = false;
   bool tick_requested_ = false;
+  bool opened_ = false;    // as of the last look at the cluster map
   raft::Index tasks_saw_;  // applied at the last OnProgress()
 
   TransferDone transfer_done_;

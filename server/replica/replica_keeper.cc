@@ -30,14 +30,17 @@ void Replica::Keep(const kv::ClusterMap& map,
                    DirectoryClient* directory) {
   if (group_ == kv::kDirectoryGroup && machine_->directory() == nullptr) {
     // A new cluster: what the servers' files agree on becomes the directory.
-    directory->Send(kv::Bootstrap{map});
-    RaiseLevel(map, directory);
+    ProposeChange(kv::Bootstrap{map}, /*stops_old_servers=*/false);
+    RaiseLevel(map, directory->levels());
     return;
   }
   if (group_ == kv::kDirectoryGroup) {
-    RaiseLevel(map, directory);
-    if (!map.recovery.running()) Plan(map, now_ticks, directory);
+    RaiseLevel(map, directory->levels());
+    if (map.opened() && !map.recovery.running()) {
+      Plan(map, now_ticks, directory);
+    }
   }
+  if (!map.opened()) return;
   const kv::GroupInfo* group = map.FindGroup(group_);
   if (group == nullptr) return;
   raft::CoreStatus core = core_->Status();
@@ -93,20 +96,26 @@ void Replica::Keep(const kv::ClusterMap& map,
   }
 }
 
-void Replica::RaiseLevel(const kv::ClusterMap& map,
-                         DirectoryClient* directory) {
-  std::optional<kv::RaiseLevel> raise = directory->levels().Decide(map);
-  if (!raise) return;
-  // A cluster of the first releases takes two steps, so that it is not
-  // rearranged over hosts as a new one is.
-  if (options_.resumed && map.feature_level < kv::kGenerationLevel) {
-    raise->level = std::min(raise->level, kv::kHostLevel - 1);
-  }
-  if (raise->level >= kv::kGenerationLevel)
+void Replica::RaiseLevel(const kv::ClusterMap& map, const PeerLevels& levels) {
+  std::optional<kv::DirectoryChange> change = levels.Decide(map);
+  if (!change) return;
+  auto* const raise = std::get_if<kv::RaiseLevel>(&*change);
+  if (raise != nullptr) {
     raise->generation = context_.random->Next() | 1;
-  raise->await_restore =
-      options_.await_restore && raise->level >= kv::kBackupLevel;
-  directory->Send(*raise);
+    raise->await_restore = options_.await_restore;
+  }
+  ProposeChange(*change, raise != nullptr && raise->some_absent);
+}
+
+void Replica::ProposeChange(const kv::DirectoryChange& change,
+                            bool stops_old_servers) {
+  const std::string encoded = kv::EncodeDirectoryChange(change);
+  // After a failure, the next Keep() decides again.
+  writes_
+      .ProposeNow({.op = kv::Op::kDirectory,
+                   .value = encoded,
+                   .stops_old_servers = stops_old_servers})
+      .IgnoreError();
 }
 
 void Replica::Plan(const kv::ClusterMap& map, uint64_t now_ticks,

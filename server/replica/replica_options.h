@@ -64,8 +64,6 @@ struct HostOptions {
   bool portable_keys = false;
   // A new cluster serves no key until it has been restored.
   bool await_restore = false;
-  // This process did not take part in the cluster's first start.
-  bool resumed = false;
   KeeperOptions keeper;
   BalanceOptions balance;
   AuditOptions audit;
@@ -77,10 +75,6 @@ struct HostOptions {
   uint32_t gather_from = 16;
   // Proposals of one group whose answers are due.
   uint32_t max_pending_proposals = 65536;
-  // How long the leader of a group without sessions holds back the first one
-  // while the cluster is below feature level 2. A new cluster reaches that
-  // level sooner, unless a server is missing or of an earlier release.
-  uint64_t first_session_wait_ticks = 0;
   // Any key may have to come from the disk, while heartbeats wait. So the
   // replicas of a turn share so many entries to apply, as many old values, and
   // as many reads; a quarter of that while reads go to files.

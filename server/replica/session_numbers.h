@@ -19,16 +19,12 @@ namespace kv739::server {
 
 class SessionNumbers {
  public:
-  // Whether a group whose last session has this number has left the numbers
-  // that are given below feature level 2, which begin at 1.
-  static bool AreRandom(uint64_t last) { return last >= kLowestStart; }
-
   // kv::Command::sessions_from of the sessions that are opened in `term`.
   uint64_t From(raft::Term term, uint64_t last, raft::Random* random) {
     if (KV739_PLANTED(K1_sessions_begin_at_one)) return 0;
     if (term != term_) {
       term_ = term;
-      from_ = AreRandom(last)
+      from_ = last >= kLowestStart
                   ? last + random->Next() % kLongestSkip
                   : kLowestStart + random->Next() % (kStartsEnd - kLowestStart);
     }

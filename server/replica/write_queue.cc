@@ -32,14 +32,11 @@ bool PassesPause(const Operation& write) {
 void WriteQueue::Add(Operation&& write, Turn& turn) {
   if (replica_.loop->retries.Join(&write, turn)) return;
   const size_t limit = replica_.options.max_pending_proposals;
-  if (size() + first_sessions_.size() + starved_.size() >= limit) {
+  if (size() + starved_.size() >= limit) {
     return replica_.Refuse(
         write, kv::Code::kOverloaded,
         absl::StrCat("more than ", limit, " writes are queued in this group"),
         turn);
-  }
-  if (write.action == kv::Action::kOpenSession && HoldsFirstSession()) {
-    return first_sessions_.push_back(std::move(write));
   }
   if (RefuseIfFull(write, turn)) return;
   const NodeConditions& conditions = *replica_.loop->conditions;
@@ -84,10 +81,9 @@ void WriteQueue::Readmit(Operation write) {
 }
 
 bool WriteQueue::idle() const {
-  return size() == 0 && first_sessions_.empty() && backlog_.empty() &&
-         starved_.empty() && absl::c_none_of(gates_, [](const WriteGate* gate) {
-           return gate->MayHold();
-         });
+  return size() == 0 && backlog_.empty() && starved_.empty() &&
+         absl::c_none_of(gates_,
+                         [](const WriteGate* gate) { return gate->MayHold(); });
 }
 
 void WriteQueue::Admit(Operation&& write) {
@@ -130,20 +126,6 @@ void WriteQueue::ReleaseBacklog(bool all, Turn& turn) {
                    [this](Operation&& write) { Enqueue(std::move(write)); });
 }
 
-// The state may know of the level before this node's map does.
-bool WriteQueue::SessionsHaveOwners() const {
-  return SessionNumbers::AreRandom(replica_.machine->last_session_number()) ||
-         replica_.maps->Get()->feature_level >= kv::kGenerationLevel;
-}
-
-bool WriteQueue::HoldsFirstSession() const {
-  return replica_.core->IsLeader() &&
-         replica_.machine->last_session_number() == 0 &&
-         replica_.ticks - leads_since_ <
-             replica_.options.first_session_wait_ticks &&
-         !SessionsHaveOwners();
-}
-
 // ---- before proposing ----
 
 bool WriteQueue::MayGather(Turn& turn) {
@@ -168,7 +150,6 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = replica_.clock->WallMillis();
-  const bool owners = SessionsHaveOwners();
   const bool joins = replica_.maps->Get()->feature_level >= kv::kJoinLevel;
   for (const Operation& operation : writes) {
     kv::Command& command =
@@ -184,7 +165,6 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
         expiry_.Expect(replica_.core->last_index() + commands.size());
       }
     }
-    if (!owners) continue;
     if (command.op == kv::Op::kOpenSession) {
       command.caller = operation.session_caller;
       command.sessions_from = session_numbers_.From(

@@ -57,11 +57,6 @@ class WriteQueue {
 
   // ---- for the replica ----
   void Add(Operation&& write, Turn& turn);
-  // Those that need not wait any longer; they must arrive again.
-  std::vector<Operation> TakeFirstSessions() {
-    if (first_sessions_.empty() || HoldsFirstSession()) return {};
-    return std::exchange(first_sessions_, {});
-  }
   void ReleaseHeld(bool all);
   // Passes on those that now fit the disk and the window, or `all`. True
   // if there were any.
@@ -73,10 +68,7 @@ class WriteQueue {
   }
   void Propose(Turn& turn);
 
-  void OnElected() {
-    leads_since_ = replica_.ticks;
-    ObserveVersions();
-  }
+  void OnElected() { ObserveVersions(); }
   void OnDeposed(Turn& turn);
   void ObserveVersions() {
     versions_.Observe(replica_.machine->last_version());
@@ -148,10 +140,6 @@ class WriteQueue {
     std::optional<kv::Pacer::Mark> mark;  // of the last write of a proposal
   };
 
-  // Whether commands name their caller, and sessions get random numbers.
-  bool SessionsHaveOwners() const;
-  // A new cluster opens no session until they do, if that is soon.
-  bool HoldsFirstSession() const;
   void Admit(Operation&& write);
   void ReleaseBacklog(bool all, Turn& turn);
   // ---- write_space.cc ----
@@ -176,8 +164,6 @@ class WriteQueue {
   }
 
   ReplicaContext& replica_;
-  std::vector<Operation> first_sessions_;  // while HoldsFirstSession()
-  uint64_t leads_since_ = 0;               // in ticks
   ExpiryGate expiry_;
   std::vector<WriteGate*> gates_;  // normally none
   WriteBacklog backlog_;

@@ -238,7 +238,6 @@ void WriteQueue::RejectWaiting(const std::string& why, Turn& turn) {
   ReleaseFitting(/*all=*/true, turn);
   for (const Operation& write : requested_.waiting()) backlog_.End(write.share);
   replica_.RefuseAll(requested_.Take(), why, turn);
-  replica_.RefuseAll(std::exchange(first_sessions_, {}), why, turn);
 }
 
 }  // namespace kv739::server

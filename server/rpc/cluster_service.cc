@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "kv/request/backup_status.h"
 #include "kv739/version.h"
-#include "server/admission/closed_keys.h"
 #include "server/auth/prefix_visibility.h"
 #include "server/log/log_memory.h"
 #include "server/log/logging.h"
@@ -369,11 +368,10 @@ void ClusterService::GetMap(MapPool::Call* call) {
   if (!caller.ok()) return call->Finish(ToGrpcStatus(caller.status()));
   const std::shared_ptr<const kv::ClusterMap> map = loop_->handler()->map();
   EncodeMap(*map, &call->response(), *caller);
-  const kv::RestoreState restore = RestoreStateOf(*map, node_.await_restore);
-  if (restore.RejectsClients()) {
+  if (map->restore.RejectsClients()) {
     const absl::Status may =
         loop_->callers()->Check(call->context(), CallerMust::kRead);
-    EncodeClosedKeys(restore, may.ok(), call->response().mutable_closed());
+    EncodeClosedKeys(map->restore, may.ok(), call->response().mutable_closed());
   }
   call->Finish(grpc::Status::OK);
 }

@@ -40,7 +40,6 @@ class ClusterService {
     std::function<std::vector<std::string>()> problems;
     std::function<std::vector<std::string>()> notices;
     uint32_t tick_ms = 0;
-    bool await_restore = false;
     std::function<Resources()> resources = {};  // may be left out
     std::shared_ptr<const SlowLog> slow_log = {};
     std::shared_ptr<const History> history = {};

@@ -153,8 +153,9 @@ std::shared_ptr<const kv::ClusterMap> FirstMap() {
       line.address = {"localhost", static_cast<uint16_t>(50051 + i)};
       file.servers.push_back(line);
     }
-    return new std::shared_ptr<const kv::ClusterMap>(
-        std::make_shared<const kv::ClusterMap>(kv::InitialClusterMap(file)));
+    auto first = std::make_shared<kv::ClusterMap>(kv::InitialClusterMap(file));
+    first->feature_level = kv::kOldestLevel;
+    return new std::shared_ptr<const kv::ClusterMap>(std::move(first));
   }();
   return *map;
 }

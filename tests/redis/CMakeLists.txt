@@ -24,6 +24,7 @@ kv739_redis_test(redis_largest_commands "integration;serial" queues.py LargestCo
 # They must meet the default deadline, which needs two cores.
 set_tests_properties(redis_largest_commands PROPERTIES RUN_SERIAL ON)
 kv739_redis_test(redis_at_leader fault at_leader.py)
+kv739_redis_test(first_request_test integration first_request.py)
 kv739_redis_test(redis_messages integration messages.py)
 kv739_redis_test(redis_collections integration stored_collections.py)
 kv739_redis_test(redis_large_hashes integration large_hashes.py)

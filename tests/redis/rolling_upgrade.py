@@ -1,12 +1,14 @@
 #!/usr/bin/python3
-"""Upgrades five servers one at a time under load. No operation may fail, and no job be lost.
+"""Upgrades five servers, from the previous release one at a time and under load.
 
 KV739_UPGRADE_FROM lists the kv739d programs of earlier releases, separated by colons.
 """
 
+import contextlib
 import itertools
 import os
 import unittest
+from collections.abc import Iterator
 from pathlib import Path
 
 import fixture
@@ -17,6 +19,7 @@ from fixture import OPTIONS
 from workloads import Load, Workload, call, require
 
 RELEASES = os.environ.get("KV739_UPGRADE_FROM", "")
+OLDEST_LEVEL = 14
 
 
 class Jobs(Workload):
@@ -55,41 +58,65 @@ class Commands(Workload):
         require(self.cluster.kv739("get", f"command:{client}").stdout.strip() == value, value)
 
 
+@contextlib.contextmanager
+def programs_of(cluster: fixture.Cluster, kv739d: str) -> Iterator[None]:
+    """Prefers the programs in the directory of `kv739d`."""
+    new = cluster.environment["PATH"]
+    cluster.environment["PATH"] = f"{Path(kv739d).resolve().parent}:{new}"
+    yield
+    cluster.environment["PATH"] = new
+
+
 @unittest.skipUnless(RELEASES, "KV739_UPGRADE_FROM is not set")
 class RollingUpgrade(unittest.TestCase):
     def test_from_each_release(self) -> None:
         for program in RELEASES.split(":"):
             with self.subTest(program), fixture.Cluster(OPTIONS.build) as cluster:
-                self.upgrade(cluster, Path(program))
+                cluster.configure(5, groups_per_five=2, redis=True)
+                cluster.settings.write_text(servers.SMALL_STORAGE)
+                with programs_of(cluster, program):
+                    cluster.start()
+                    cluster.kv739("put", "old", "1")
+                    level = cluster.status()["feature_level"]
+                if level >= OLDEST_LEVEL:
+                    self.roll(cluster)
+                else:
+                    self.upgrade_one_and_go_back(cluster, program, level)
+                    self.upgrade_all_but_one(cluster)
 
-    def test_groups_of_three_reject_each_release(self) -> None:
+    def test_a_new_cluster_rejects_each_release(self) -> None:
         for program in RELEASES.split(":"):
             with self.subTest(program), fixture.Cluster(OPTIONS.build) as cluster:
                 cluster.configure(4)
-                plain = cluster.home / "plain.conf"
-                plain.write_text(cluster.config.read_text())
-                cluster.config.write_text("group_size=3\n" + plain.read_text())
-                # The level stays at 1, because the fourth server has never run.
                 for server in range(3):
                     cluster.launch(server)
                 fixture.wait_for("a leader", cluster.leaders)
-                for flags in ([], ["--join"]):
-                    old = cluster.spawn([Path(program).resolve(), "--cluster", plain, "--listen",
-                                         cluster.address(3), "--data", "old", *flags])
-                    self.assertEqual(old.says("feature level 14").wait(fixture.TIMEOUT_S), 3)
-                self.assertEqual(cluster.status()["feature_level"], 1)
+                cluster.kv739("incr", "n")
+                with programs_of(cluster, program):
+                    old = cluster.launch(3)
+                self.assertEqual(old.says("feature level").wait(fixture.TIMEOUT_S), 3)
 
-    def upgrade(self, cluster: fixture.Cluster, program: Path) -> None:
-        cluster.configure(5, groups_per_five=2, redis=True)
-        cluster.settings.write_text(servers.SMALL_STORAGE)
-        new = cluster.environment["PATH"]
-        cluster.environment["PATH"] = f"{program.resolve().parent}:{new}"
+    def upgrade_one_and_go_back(self, cluster: fixture.Cluster, program: str, level: int) -> None:
+        self.assertEqual(cluster.servers.pop(cluster.address(0)).stop(), 0)
+        cluster.launch(0).says("runs a release before")
+        self.assertIn("runs a release before", cluster.kv739("status", may_fail=True).stdout)
+        self.assertEqual(cluster.servers.pop(cluster.address(0)).stop(), 0)
+        with programs_of(cluster, program):
+            cluster.start()
+            self.assertEqual(cluster.status()["feature_level"], level)
+
+    def upgrade_all_but_one(self, cluster: fixture.Cluster) -> None:
+        cluster.kill(*range(5))
+        for server in range(4):
+            cluster.launch(server)
+        fixture.wait_for("a leader", cluster.leaders)
+        self.assertEqual(cluster.kv739("incr", "old").stdout, "2\n")
         cluster.start()
-        cluster.environment["PATH"] = new
-        all_work = [Commands(cluster), workloads.Transfers(), workloads.Counters()]
-        with resp.Connection(cluster.redis_ports[0]) as connection:
-            if connection.call("LLEN", "ready") == 0:  # 0.3.0 has no lists
-                all_work.append(Jobs())
+        cluster.kv739("check")
+
+    def roll(self, cluster: fixture.Cluster) -> None:
+        """No operation may fail, and no job be lost."""
+        all_work = [Commands(cluster), workloads.Transfers(), workloads.Counters(), Jobs()]
         with Load(cluster.redis_ports, all_work, clients_each=5, pause_s=0.02) as load:
             for server, address in enumerate(cluster.addresses):
                 load.wait_for_steps(10)
@@ -97,10 +124,10 @@ class RollingUpgrade(unittest.TestCase):
                 self.assertEqual(cluster.servers.pop(address).stop(), 0)
                 cluster.start()
                 load.down.remove(server)
-            load.wait_for("the new feature level", lambda: cluster.status()["feature_level"] >= 14)
+            load.wait_for("the new feature level",
+                          lambda: cluster.status()["feature_level"] > OLDEST_LEVEL)
             load.wait_for_steps(10)
-        print(program, [type(one).__name__ for one in all_work], "steps:",
-              sum(client.steps for client in load.clients))
+        print("steps:", sum(client.steps for client in load.clients))
 
 
 if __name__ == "__main__":

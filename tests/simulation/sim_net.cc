@@ -140,9 +140,10 @@ void SimNet::Arrive(int from, int to, raft::NodeId sender,
   const bool news = known != batch.epoch;
   known = batch.epoch;
   uint32_t& known_level = connection.known_level[from < to ? 0 : 1];
-  // What an old server knows of others is nothing to it.
-  const bool learns = known_level != batch.level && server.feature_level() > 0;
+  const bool learns = known_level != batch.level;
   known_level = batch.level;
+  // An old server must not raise the level above its own.
+  batch.level = std::min(batch.level, server.feature_level());
   for (const server::GroupMessage& m : batch.messages) {
     const auto* answer = std::get_if<raft::AppendEntriesResponse>(&m.message);
     if (answer != nullptr && !answer->success)

@@ -188,6 +188,13 @@ void SimServer::CheckFound(const std::vector<server::HostedReplica>& replicas) {
 
 void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
                       const kv::ClusterMap& first) {
+  if (world_->profile().old_server >= 0 && !map->opened()) {
+    // The previous release has created the cluster.
+    auto created = std::make_shared<kv::ClusterMap>(*map);
+    created->feature_level = kv::kOldestLevel;
+    created->generation = world_->earlier() == nullptr ? 1 : 2;
+    map = std::move(created);
+  }
   process_ = std::make_unique<Process>();
   process_->maps = std::make_unique<server::MapHolder>(std::move(map));
   process_->random = std::make_unique<sim::SimRandom>(world_->random().Next());
@@ -303,7 +310,6 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.raft.quiesce_after_ticks = p.quiesce_after_ticks;
   options.keeper.replace_after_ticks = p.replace_after_ticks;
   options.keeper.candidate_timeout_ticks = 250;
-  options.first_session_wait_ticks = 50;
   const bool compares = p.has(Fault::kAudit) || p.has(Fault::kBadBlock) ||
                         p.has(Fault::kShortWalk) || p.has(Fault::kPoorMajority);
   options.audit.interval_ticks = compares ? 250 : 15'000;

@@ -101,7 +101,9 @@ class SimServer {
   const ShadowLog* DurableLog(raft::GroupId group) const;
   const SeenReplica* Seen(raft::GroupId group) const;
   // What it says that it knows.
-  uint32_t feature_level() const { return old_ ? 0 : kv::kFeatureLevel; }
+  uint32_t feature_level() const {
+    return old_ ? kv::kOldestLevel : kv::kFeatureLevel;
+  }
   // For checks: what the store really has.
   const SimStore& store() const { return disk_->store; }
   // For checks: what is read within is what the store really has.
@@ -258,7 +260,7 @@ class SimServer {
   const bool later_;
   SimClock clock_;
   bool upgraded_;  // writes the newest format
-  bool old_;       // of the first release, until it gets a new disk
+  bool old_;       // of the previous release, until it gets a new disk
   std::unique_ptr<Disk> disk_;
   std::unique_ptr<Disk> taken_out_;
   DiskCopy copy_;

@@ -28,9 +28,12 @@ void RequestAt(World* world, int from, const kv::Address& to,
 
 }  // namespace
 
-// Most seeds use the rules of a large cluster.
+// Most seeds use the rules of a large cluster. With an old server, the first
+// map claims that all have run, which those rules would believe.
 size_t SimServer::FullMeshServers() const {
-  return world_->profile().hold_back_ms == 2 ? kv::kMostServersOfFullMesh : 0;
+  const Profile& p = world_->profile();
+  return p.hold_back_ms == 2 || p.old_server >= 0 ? kv::kMostServersOfFullMesh
+                                                  : 0;
 }
 
 server::StartOptions SimServer::OperatorsOptions() const {
@@ -40,7 +43,7 @@ server::StartOptions SimServer::OperatorsOptions() const {
   options.metrics_port = static_cast<uint16_t>(9090 + index_);
   options.http_port = static_cast<uint16_t>(8080 + index_);
   options.deadline = absl::Seconds(5);
-  if (!old_) options.full_mesh_servers = FullMeshServers();
+  options.full_mesh_servers = FullMeshServers();
   // If no server of the file runs, the operator names those that joined later.
   const auto& servers = world_->servers();
   if (options.join && std::ranges::none_of(servers, [](const auto& other) {

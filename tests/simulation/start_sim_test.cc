@@ -39,9 +39,9 @@ class LargeStartTest : public ::testing::Test {
   bool AwaitServing(int servers) {
     return Await(30, [&] { return cluster_->CountServing() == servers; });
   }
-  bool AwaitFeatureLevel() {
+  bool AwaitAllHaveRun() {
     return Await(30, [&] {
-      return cluster_->newest_map()->feature_level == kv::kFeatureLevel &&
+      return cluster_->newest_map()->AllServersHaveRun() &&
              cluster_->AllHaveNewestMap();
     });
   }
@@ -83,7 +83,7 @@ TEST_F(LargeStartTest, AServerDiesAfterItWasVouchedFor) {
   EXPECT_TRUE(cluster_->WriteEverywhere());
   ExpectFewConnections();
   cluster_->Restart(50, /*new_disk=*/true);
-  EXPECT_TRUE(AwaitFeatureLevel());
+  EXPECT_TRUE(AwaitAllHaveRun());
   EXPECT_TRUE(cluster_->HasNewId(50));
 }
 
@@ -93,7 +93,7 @@ TEST_F(LargeStartTest, AServerDiesBetweenTheRoundsOfTheVoucher) {
   Pass(60);
   EXPECT_EQ(cluster_->CountServing(), 0);
   cluster_->Restart(50, /*new_disk=*/false);
-  EXPECT_TRUE(AwaitFeatureLevel());
+  EXPECT_TRUE(AwaitAllHaveRun());
   EXPECT_FALSE(cluster_->HasNewId(50));
   EXPECT_LT(cluster_->inquiries(), 50u * 100);
   ExpectFewConnections();
@@ -104,7 +104,7 @@ TEST_F(LargeStartTest, TheVoucherDiesBeforeItHasVouched) {
   cluster_->Kill(0);
   Pass(70);
   cluster_->Restart(0, /*new_disk=*/false);
-  EXPECT_TRUE(AwaitFeatureLevel());
+  EXPECT_TRUE(AwaitAllHaveRun());
   EXPECT_LT(cluster_->inquiries(), 80u * 100);
   ExpectFewConnections();
 }
@@ -125,17 +125,17 @@ TEST_F(LargeStartTest, ASpareIsMissing) {
   EXPECT_TRUE(AwaitServing(100));
   EXPECT_LT(cluster_->inquiries(), 20u * 100);
   cluster_->Restart(100, /*new_disk=*/false);
-  EXPECT_TRUE(AwaitFeatureLevel());
+  EXPECT_TRUE(AwaitAllHaveRun());
   ExpectFewConnections();
 }
 
 TEST_F(LargeStartTest, VouchedIncarnationsRevealLostDisks) {
   Begin(20);
   ASSERT_TRUE(Await(10, [&] { return cluster_->Serves(0); }));
-  cluster_->Kill(19);  // the feature level cannot rise without it
+  cluster_->Kill(19);
   ASSERT_TRUE(AwaitServing(19));
   ASSERT_TRUE(Await(10, [&] { return cluster_->WriteEverywhere(); }));
-  ASSERT_EQ(cluster_->newest_map()->feature_level, 0u);
+  ASSERT_TRUE(cluster_->newest_map()->has_unseen_servers);
   cluster_->Restart(19, /*new_disk=*/false);
   ExpectLostDisksAreRecognized();
 }
@@ -151,9 +151,9 @@ TEST_F(LargeStartTest, LostDisksOfGroupsOfThreeAreRecognized) {
   EXPECT_FALSE(cluster_->HasNewId(20));
 }
 
-TEST_F(LargeStartTest, TheFeatureLevelRevealsLostDisks) {
+TEST_F(LargeStartTest, TheMapRevealsLostDisks) {
   Begin(20);
-  ASSERT_TRUE(AwaitFeatureLevel());
+  ASSERT_TRUE(AwaitAllHaveRun());
   ExpectLostDisksAreRecognized();
 }
 

@@ -37,7 +37,6 @@ void FaultMaker::Stop() {
 
 std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
   const Profile& p = world_->profile();
-  removals_.EnlargeUncheckedSpares();
   if (p.has(Fault::kSmallDisks)) {
     small_disks_.EnlargeIf("does not fit elsewhere", map);
     if (!heavy_writer_.Unfinished().empty())

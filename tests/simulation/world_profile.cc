@@ -362,7 +362,7 @@ void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
 }
 
 void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
-  if (p->old_server >= 0 || options.earlier != nullptr) {
+  if (options.earlier != nullptr) {
     Drop({Fault::kRedis, Fault::kLocks, Fault::kRangeDeletes, Fault::kQueues,
           Fault::kViews},
          p);
@@ -415,7 +415,6 @@ void DrawGroupSizes(const Options& options, Profile* p) {
     p->faults[i] = drawn || options.with[i];
     if (options.with[i] && p->servers + p->later < 6) p->servers = 7;
   }
-  if (p->old_server >= 0) Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   // These allow no change of leader, and know who is in the first group.
   if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp) ||
       p->has(Fault::kOverload)) {
@@ -665,8 +664,7 @@ Profile DrawProfile(const Options& options) {
     p.move_page_bytes = 1;
     p.move_bytes_per_s = Profile().move_bytes_per_s;
   }
-  // Servers of the first release cannot be in such a cluster.
-  p.hash_tags = late.Chance(1, 3) && !p.has(Fault::kOldServer);
+  p.hash_tags = late.Chance(1, 3);
   // Pages would show the key that is lost and found.
   if (p.has(Fault::kPoorMajority)) p.scans = false;
   DrawApplications(&applications, &p);

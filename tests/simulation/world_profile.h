@@ -70,7 +70,7 @@ enum class Fault : uint8_t {
   kOldCopy,       // servers are put back to copies of different moments
   kNewDisks,      // most servers start on new disks while the others are late
   kMoves,         // of slots between groups
-  kOldServer,     // one server is of the first release: nothing may move
+  kOldServer,     // one server is of the previous release
   kGrowth,        // five servers more, and groups that come and go
   kLostServers,   // during growth, servers of a new group die for good
   kSmallDisks,    // of spares, during growth or removals

@@ -45,7 +45,7 @@ void Removals::Act() {
   while (servers.size() > count) {
     servers.erase(servers.begin() + random_.Below(servers.size()));
   }
-  if (map->feature_level == 0) requested_at_level_zero_ = true;
+  if (!map->opened()) return;  // no server has reported its disk space
   RequestRemoval(world_, servers, [this, servers] {
     ++world_->result().removals;
     must_leave_.insert(servers.begin(), servers.end());
@@ -55,19 +55,6 @@ void Removals::Act() {
     world_->queue().Add(world_->now() + wait * kMillisecond,
                         [this, servers] { Undo(servers); });
   });
-}
-
-void Removals::EnlargeUncheckedSpares() {
-  const auto map = world_->NewestMap();
-  if (!requested_at_level_zero_ || map == nullptr) return;
-  for (const kv::GroupInfo& group : map->groups) {
-    for (raft::NodeId id : group.target) {
-      const SimServer* const server = world_->FindServer(id);
-      if (server != nullptr && !std::ranges::binary_search(group.members, id)) {
-        world_->EnlargeDisk(server->index());
-      }
-    }
-  }
 }
 
 void Removals::Undo(std::vector<raft::NodeId> servers) {

@@ -24,9 +24,6 @@ class Removals {
  public:
   Removals(World* world, uint64_t seed) : world_(world), random_(seed) {}
   void Act();
-  // Servers report no disk space at feature level 0, so a removal may have
-  // chosen spares that are too small. The operator gives those more space.
-  void EnlargeUncheckedSpares();
   // A server whose removal was accepted and has not left; empty if there is
   // none.
   std::string Unfinished(const kv::ClusterMap& map) const;
@@ -36,7 +33,6 @@ class Removals {
 
   World* const world_;
   sim::SimRandom random_;
-  bool requested_at_level_zero_ = false;
   std::set<raft::NodeId> must_leave_;
   // An undo of their removal was requested, with any result.
   std::set<raft::NodeId> may_stay_;

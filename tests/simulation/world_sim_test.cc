@@ -315,13 +315,13 @@ TEST_F(WorldTest, SlotsMoveFromStoresThatHideKeys) {
   EXPECT_GT(taken, 10u);
 }
 
-TEST_F(WorldTest, NothingMovesWhileAServerIsOld) {
+TEST_F(WorldTest, SlotsMoveWhileAServerIsOld) {
   Options options;
   options.seconds = 20;
   options.without.set();
   options.with.set(static_cast<size_t>(Fault::kMoves));
   options.with.set(static_cast<size_t>(Fault::kOldServer));
-  EXPECT_EQ(Run(options).moves, 0u);
+  EXPECT_GT(Run(options).moves, 0u);
 }
 
 // Transactions, times to live and watches, checked against the model.

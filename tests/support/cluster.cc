@@ -14,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
+#include "kv/base/types.h"
 #include "tests/support/paths.h"
 #include "tests/support/tcp.h"
 
@@ -496,6 +497,19 @@ absl::Status Cluster::WaitForLeaders(absl::Duration timeout) {
     if (WaitForLeader(group, timeout) < 0) {
       return absl::DeadlineExceededError(
           absl::StrCat("group ", group, " has no leader"));
+    }
+  }
+  const auto waits = [this](int i) {
+    if (!running(i)) return false;
+    grpc::ClientContext context;
+    Prepare(context);
+    v1::GetMapResponse map;
+    return ClusterStub(i)->GetMap(&context, {}, &map).ok() &&
+           map.feature_level() < kv::kOldestLevel;
+  };
+  for (int i = 0; i < total(); ++i) {
+    if (!Eventually([&] { return !waits(i); }, timeout)) {
+      return absl::DeadlineExceededError("the cluster has not opened");
     }
   }
   return absl::OkStatus();

@@ -187,7 +187,8 @@ class HostCluster::NodeSink : public server::ReplySink {
   const std::shared_ptr<server::ReplySink> sink_;
 };
 
-void HostCluster::MakeMap(int size, uint32_t groups_per_five) {
+void HostCluster::MakeMap(int size, uint32_t groups_per_five,
+                          uint64_t generation) {
   kv::ClusterFile file;
   file.groups_per_five = groups_per_five;
   for (int i = 0; i < size; ++i) {
@@ -195,13 +196,19 @@ void HostCluster::MakeMap(int size, uint32_t groups_per_five) {
     line.address = {"localhost", static_cast<uint16_t>(50051 + i)};
     file.servers.push_back(line);
   }
-  map_ = std::make_shared<const kv::ClusterMap>(kv::InitialClusterMap(file));
+  kv::ClusterMap map = kv::InitialClusterMap(file);
+  if (generation != kNotOpened) {
+    map.feature_level = kv::kFeatureLevel;
+    map.generation = generation;
+    map.restore.awaited = options_.await_restore;
+  }
+  map_ = std::make_shared<const kv::ClusterMap>(std::move(map));
 }
 
 HostCluster::HostCluster(int size, server::HostOptions options,
-                         uint32_t groups_per_five)
+                         uint32_t groups_per_five, uint64_t generation)
     : options_(options), root_(MakeRoot()) {
-  MakeMap(size, groups_per_five);
+  MakeMap(size, groups_per_five, generation);
   for (int i = 0; i < size; ++i) {
     auto node = std::make_unique<Node>();
     node->id = map_->nodes[i].id;
@@ -221,7 +228,7 @@ HostCluster::HostCluster(int size, server::HostOptions options,
 HostCluster::HostCluster(int size, server::HostOptions options,
                          const Disks& disks)
     : options_(options), disks_(disks) {
-  MakeMap(size, 1);
+  MakeMap(size, 1, /*generation=*/77);
   for (int i = 0; i < size; ++i) {
     auto node = std::make_unique<Node>();
     node->id = map_->nodes[i].id;

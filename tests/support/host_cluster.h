@@ -77,9 +77,13 @@ class Answers : public server::ReplySink {
 
 class HostCluster {
  public:
+  // As the generation: the first map is that of a new cluster, which opens once
+  // the test has told group 0's leader the levels of its peers.
+  static constexpr uint64_t kNotOpened = 0;
+
   // `size` nodes of one cluster file, each with all of its groups.
   explicit HostCluster(int size, server::HostOptions options = {},
-                       uint32_t groups_per_five = 1);
+                       uint32_t groups_per_five = 1, uint64_t generation = 77);
   // The same with logs on disks in memory and stores whose changes are storage
   // steps. Nodes are made with PowerOn().
   struct Disks {
@@ -241,7 +245,7 @@ class HostCluster {
     std::optional<server::NodeMessage> of_node;  // instead
   };
 
-  void MakeMap(int size, uint32_t groups_per_five);
+  void MakeMap(int size, uint32_t groups_per_five, uint64_t generation);
   void OpenLog(int node);
   void Start(int node);
   absl::Status StartHost(int node);

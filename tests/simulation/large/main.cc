@@ -53,7 +53,7 @@ void RunPhase(const char* name, uint64_t most_seconds, LargeCluster* cluster,
 
 bool IsSettled(const LargeCluster& cluster) {
   const kv::ClusterMap& map = *cluster.newest_map();
-  return map.feature_level == kv::kFeatureLevel && map.moves.empty() &&
+  return map.AllServersHaveRun() && map.moves.empty() &&
          std::ranges::none_of(
              map.nodes,
              [](const kv::NodeInfo& node) { return node.zone.empty(); }) &&

@@ -35,22 +35,17 @@ namespace {
 
 using ::testing::HasSubstr;
 
-// A cluster at the level of backups, as a program sees it.
+// A cluster as a program sees it.
 class BackupSite : public backup::Environment {
  public:
   using Keys = std::map<std::string, std::string>;
 
   explicit BackupSite(uint64_t generation, uint32_t groups = 3,
                       const HostOptions& options = {})
-      : hosts(5, options, groups) {
+      : hosts(5, options, groups, generation) {
     for (uint64_t group = 0; group < groups; ++group) {
       hosts.ElectLeader(raft::GroupId(group));
     }
-    // The leader may have raised the level automatically.
-    hosts
-        .Change(kv::RaiseLevel{kv::kBackupLevel, 0, generation,
-                               options.await_restore})
-        .IgnoreError();
     hosts.Tick(20);
   }
 
@@ -380,7 +375,6 @@ TEST_F(BackupHostTest, ACloneDoesNotContinueTheBackupOfALiveCluster) {
   production.Fill("k", 3);
   ASSERT_TRUE(Create(production).ok());
   BackupSite clone(2, 1);
-  clone.hosts.Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 2}).IgnoreError();
   ASSERT_TRUE(Restore(clone).ok());
   ASSERT_TRUE(Create(production).ok());
   EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
@@ -448,7 +442,6 @@ TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
   options_.prefix = "users/";
   ASSERT_TRUE(Create(lost).ok());
   BackupSite restored(2, 1);
-  restored.hosts.Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 2}).IgnoreError();
   ASSERT_TRUE(Restore(restored).ok());
   EXPECT_TRUE(Create(restored).ok());
 
@@ -848,7 +841,6 @@ std::string ReadCollection(BackupSite& site, const std::string& key) {
 TEST_F(BackupHostTest, AnAbandonedRestoreLeavesEachCollectionWhole) {
   using ::testing::AnyOf;
   BackupSite site(1, 1);
-  site.hosts.Change(kv::RaiseLevel{kv::kCollectionLevel, 0, 1}).IgnoreError();
   site.hosts.Tick(20);
   PutCollection(site, "changed", 10, 'b', 3);
   ASSERT_TRUE(Create(site).ok());
@@ -1036,7 +1028,6 @@ class PiecesTest : public BackupHostTest {
   using enum kv::Extension::Reserve;
 
   void SetUp() override {
-    site.hosts.Change(kv::RaiseLevel{kv::kQueueLevel, 0, 1}).IgnoreError();
     site.hosts.Tick(20);
     for (const char* key : {"page", "root"}) {
       const kv::Transaction put{{}, {{{{kv::Action::kPut, key, "new"}}}}};

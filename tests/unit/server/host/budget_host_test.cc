@@ -39,17 +39,14 @@ class BudgetHostTest : public DataModelHostTest {
   }
 };
 
-TEST_F(BudgetHostTest, AnUpgradeSweepsTheIndexAndLaterDeletesLeaveNothing) {
-  Start({}, kv::kValueTypeLevel);
+TEST_F(BudgetHostTest, DeletesLeaveNothingInTheIndex) {
+  Start();
   for (int n = 0; n < 300; ++n) {
     const std::string key = KeyIn(0, absl::StrCat(n, "/"));
     ASSERT_TRUE(Put(key, "v", kDay).ok());
     ASSERT_TRUE(Do(Steps({{Action::kDelete, key}})).ok());
   }
   ASSERT_TRUE(Put(KeyIn(0), "v", kDay).ok());
-  cluster_->Tick(20);
-  EXPECT_EQ(IndexRecords(), 301u);
-  ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 77}).ok());
   cluster_->Tick(20);
   EXPECT_EQ(IndexRecords(), 1u);
   RestartAll();
@@ -59,7 +56,7 @@ TEST_F(BudgetHostTest, AnUpgradeSweepsTheIndexAndLaterDeletesLeaveNothing) {
 }
 
 TEST_F(BudgetHostTest, TheIndexRecordOfAnUnreadValueIsSweptLater) {
-  Start({.expiry_sweep_ms = 2000}, kv::kBudgetLevel);
+  Start({.expiry_sweep_ms = 2000});
   ASSERT_TRUE(Put(KeyIn(0), "v", kDay).ok());
   cluster_->Tick(10);
   ASSERT_TRUE(Put(KeyIn(0), "w").ok());
@@ -82,7 +79,7 @@ TEST_F(BudgetHostTest, AGracefulStopKeepsTheElapsedTime) {
 
 TEST_F(BudgetHostTest, TheCompactionBacklogOfAFollowerSlowsLargeWrites) {
   static kv::SpaceLedger disk([] { return 1 << 30; }, 1 << 20);
-  Start({}, kv::kBudgetLevel);
+  Start();
   for (int node = 0; node < 5; ++node) cluster_->WatchDisk(node, &disk);
   RestartAll();
   auto& store = *cluster_->engine((cluster_->ElectLeader(Group(0)) + 1) % 5);
@@ -180,7 +177,6 @@ TEST_F(BudgetHostTest, AWriteBehindACutoverSeesTheFirstExpiryOfItsGroup) {
 TEST_F(BudgetHostTest, AWatchIgnoresAGroupUntilSlotsAreSentToIt) {
   cluster_ = std::make_unique<testing::HostCluster>(8);
   cluster_->ElectLeader(Group(0));
-  ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBudgetLevel, 0, 77}).ok());
   ASSERT_TRUE(cluster_->Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
   std::vector<raft::NodeId> spares = cluster_->map().Spares();
   std::ranges::sort(spares);

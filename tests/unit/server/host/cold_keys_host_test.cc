@@ -13,7 +13,7 @@ namespace {
 class ColdKeysHostTest : public DataModelHostTest {
  protected:
   void SetUp() override {
-    Start({}, kv::kFeatureLevel);
+    Start();
     cold_ = KeyIn(0, "cold");
     ASSERT_TRUE(Put(cold_, "old").ok());
     cluster_->Tick(10);

@@ -30,12 +30,10 @@ class DataModelHostTest : public ::testing::Test {
   using Group = raft::GroupId;
   static constexpr uint64_t kTickMs = 20;
 
-  void Start(const HostOptions& options = {},
-             uint32_t level = kv::kDataModelLevel) {
+  void Start(const HostOptions& options = {}) {
     cluster_ = std::make_unique<testing::HostCluster>(5, options, 3);
     for (uint64_t group = 0; group < 3; ++group)
       cluster_->ElectLeader(Group(group));
-    ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{level, 0, 77}).ok());
     cluster_->Tick(20);
   }
   // A key that the group owns at the start.

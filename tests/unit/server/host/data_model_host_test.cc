@@ -132,14 +132,6 @@ TEST_F(DataModelHostTest, AFormerLeaderDoesNotReadAKeyThatWasDue) {
   EXPECT_EQ(result.code, kv::Code::kNotLeader);
 }
 
-TEST_F(DataModelHostTest, BelowTheFeatureLevelNothingIsWritten) {
-  Start({}, kv::kRequestLevel);
-  EXPECT_THAT(Put("k", "v", 5).message,
-              ::testing::HasSubstr("feature level 5"));
-  EXPECT_FALSE(Do(Steps({Write(Action::kPut, "k")})).ok());
-  EXPECT_FALSE(Get("k").found);
-}
-
 TEST_F(DataModelHostTest, ATransactionSpansThreeGroups) {
   Start();
   const std::string a = KeyIn(0), b = KeyIn(1), c = KeyIn(2);
@@ -270,11 +262,10 @@ TEST_F(DataModelHostTest, ReadingAcrossGroupsNeedsNoEntry) {
   EXPECT_EQ(cluster_->Hash(0, Group(1)).index, before);
 }
 
-TEST_F(DataModelHostTest, ReadingTwoGroupsTakesOneRequestFromLevel10) {
-  for (const auto& [level, loses_peek, expected] :
-       {std::tuple(9u, false, 2), std::tuple(10u, false, 1),
-        std::tuple(10u, true, 2)}) {
-    Start({}, level);
+TEST_F(DataModelHostTest, ReadingTwoGroupsTakesOneRequest) {
+  for (const auto& [loses_peek, expected] :
+       {std::tuple(false, 1), std::tuple(true, 2)}) {
+    Start();
     const std::string a = KeyIn(0), b = KeyIn(1);
     ASSERT_TRUE(Put(b, "v").ok());
     Lose<Finished>();
@@ -291,7 +282,7 @@ TEST_F(DataModelHostTest, ReadingTwoGroupsTakesOneRequestFromLevel10) {
         });
     const kv::Result result = Do(Steps({{Action::kGet, a}, {Action::kGet, b}}));
     EXPECT_EQ(result.transaction->results.at(1).value, "v");
-    EXPECT_EQ(requests, expected) << level;
+    EXPECT_EQ(requests, expected);
     LoseNothing();
   }
 }
@@ -343,7 +334,7 @@ TEST_F(DataModelHostTest, ReadsWritesAndFencesWaitForAnIntent) {
 }
 
 TEST_F(DataModelHostTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
-  Start({}, kv::kBudgetLevel);
+  Start();
   const std::string a = KeyIn(0), b = KeyIn(1);
   Lose<kv::Finish>();
   ASSERT_TRUE(
@@ -377,7 +368,7 @@ TEST_F(DataModelHostTest, AWriteThatWaitedForAnIntentDoesNotPassARestore) {
 }
 
 TEST_F(DataModelHostTest, APageWithoutItsRootStaysUntilTheRestoreHasEnded) {
-  Start({.expiry_sweep_ms = 2000}, kv::kCollectionLevel);
+  Start({.expiry_sweep_ms = 2000});
   const std::string page = kv::PageKey("list", kv::kFirstCollectionId, 1);
   kv::ChangeRestore change{.restore = {.id = 1, .prefix = "k"}};
   ASSERT_TRUE(cluster_->Change(change).ok());
@@ -448,7 +439,6 @@ TEST_F(DataModelHostTest, AWatchFollowsAKeyThatLeavesAndReturns) {
 TEST_F(DataModelHostTest, AWatchReadsANewGroupWhoseVersionsWereRaised) {
   cluster_ = std::make_unique<testing::HostCluster>(8);
   cluster_->ElectLeader(Group(0));
-  ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kBackupLevel, 0, 77}).ok());
   // The new group must have no slots when its versions are raised.
   ASSERT_TRUE(cluster_->Change(kv::SetBalancing{kv::Balancing::kPaused}).ok());
   cluster_->Tick(20);
@@ -555,7 +545,7 @@ TEST_F(DataModelHostTest, AListingIsFollowedByItsChangesAlsoFromACursor) {
 // The first serials after the copies are put back are those of a move.
 TEST_F(DataModelHostTest, AMoveDoesNotHideThatOlderCopiesWerePutBack) {
   const auto start_with_copy = [this] {
-    Start({}, kv::kBudgetLevel);
+    Start();
     Watching watching = Watch({.prefix = "k"});
     cluster_->Tick(2);  // for the group's level
     for (const uint64_t group : {1, 2})
@@ -585,7 +575,7 @@ TEST_F(DataModelHostTest, AMoveDoesNotHideThatOlderCopiesWerePutBack) {
 
 TEST_F(DataModelHostTest, ACursorFromALostHistoryIsGone) {
   const auto start_with_copy = [this] {
-    Start({}, kv::kBudgetLevel);
+    Start();
     Watching watching = Watch({.prefix = "k"});
     cluster_->Tick(2);  // for the group's level
     EXPECT_TRUE(Put(KeyIn(1), "copied").ok());
@@ -708,8 +698,6 @@ TEST_F(DataModelHostTest, WatchedKeysExpireAheadOfABacklog) {
   constexpr size_t kCacheKeys = 8000, kLocks = 20;
   cluster_ = std::make_unique<testing::HostCluster>(1);
   cluster_->ElectLeader(Group(0));
-  ASSERT_TRUE(
-      cluster_->Change(kv::RaiseLevel{kv::kDataModelLevel, 0, 77}).ok());
   cluster_->Tick(20);
   std::vector<kv::Step> steps;
   for (size_t n = 0; n < kCacheKeys; ++n) {

@@ -136,51 +136,79 @@ TEST(HostTest, LimitsAreNamedAndNothingIsWritten) {
   EXPECT_FALSE(cluster.Call(Get("a")).found);
 }
 
-TEST(HostTest, WhatOldServersLackIsNotRefusedForGood) {
-  HostCluster cluster(5);
-  const kv::Version version = cluster.Call(Put("a", "1")).version;
-  Operation operation = testing::Make(label::kCompareAndDelete, "a");
-  operation.options.Set(kv::Option::kIfVersion, version);
-  const kv::Result early = cluster.Call(operation);
-  EXPECT_EQ(early.code, kv::Code::kUnavailable) << early.message;
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
-  const kv::Result done = cluster.Call(operation);
-  EXPECT_EQ(done.code, kv::Code::kOk) << done.message;
-  EXPECT_TRUE(done.swapped);
-}
+// Five servers with three groups, which have not opened their cluster.
+class OpeningTest : public ::testing::Test {
+ protected:
+  void Begin(const HostOptions& options = {}) {
+    cluster_.emplace(5, options, 3, HostCluster::kNotOpened);
+    cluster_->Crash(kAbsent);
+    for (uint64_t group = 0; group < 3; ++group) {
+      cluster_->ElectLeader(raft::GroupId(group));
+    }
+  }
+  void Announce(int server, uint32_t level) {
+    for (int to = 0; to < kAbsent; ++to) {
+      cluster_->host(to)->OnPeerLevel(cluster_->map().nodes[server].id, level);
+    }
+    cluster_->Tick(30);
+  }
+  void AnnounceAll(uint32_t level) {
+    for (int server = 0; server < kAbsent; ++server) Announce(server, level);
+  }
+  kv::Result StaleGet() {
+    Operation get = Get("a");
+    get.stale = true;
+    return cluster_->Call(get);
+  }
 
-TEST(HostTest, ANewActionNamesTheServersThatAreTooOld) {
-  HostCluster cluster(5);
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
+  static constexpr int kAbsent = 4;
+  std::optional<HostCluster> cluster_;
+};
+
+TEST_F(OpeningTest, AnAbsentServerHoldsBackNoFeature) {
+  Begin();
   const Operation increment = testing::Make({kv::Action::kIncrement}, "a");
-  // The level may still be about to rise.
-  EXPECT_EQ(cluster.Call(increment).code, kv::Code::kUnavailable);
-  const int leader = cluster.ElectLeader(kGroup);
-  const kv::NodeInfo& old = cluster.map().nodes[(leader + 1) % 5];
-  cluster.host(leader)->OnPeerLevel(old.id, 1);
-  const kv::Result rejected = cluster.Call(increment);
-  EXPECT_EQ(rejected.code, kv::Code::kUnsupported);
-  EXPECT_EQ(rejected.message, "increment needs feature level 4: upgrade " +
-                                  old.address.ToString());
+  EXPECT_EQ(cluster_->Call(increment).code, kv::Code::kUnavailable);
+  EXPECT_EQ(StaleGet().code, kv::Code::kOk);
+  AnnounceAll(kv::kFeatureLevel);
+  EXPECT_EQ(cluster_->Call(increment).value, "1");
+  EXPECT_EQ(cluster_->newest_map()->feature_level, kv::kFeatureLevel);
+  EXPECT_FALSE(cluster_->newest_map()->AllServersHaveRun());
+
+  cluster_->Restart(kAbsent);
+  Announce(kAbsent, kv::kFeatureLevel);
+  cluster_->Tick(200);
+  EXPECT_TRUE(cluster_->newest_map()->AllServersHaveRun());
 }
 
-// Submits a request for a session to the leader, without waiting.
-void AskForSession(HostCluster& cluster, uint64_t tag) {
-  Operation operation;
-  label::Set(&operation, label::kOpenSession);
-  operation.group = kGroup;
-  operation.tag = tag;
-  cluster.Submit(cluster.ElectLeader(kGroup), std::move(operation));
+TEST_F(OpeningTest, NothingIsLoggedWhileThePreviousReleaseIsConnected) {
+  Begin();
+  AnnounceAll(kv::kOldestLevel);
+  const auto ends = [this] {
+    std::vector<raft::Index> all;
+    for (const ReplicaStats& replica : cluster_->Stats(0).replicas) {
+      all.push_back(replica.core.last_index);
+    }
+    return all;
+  };
+  const std::vector<raft::Index> before = ends();
+  EXPECT_EQ(cluster_->Call(Put("a", "1")).code, kv::Code::kUnavailable);
+  cluster_->Tick(1000);
+  EXPECT_EQ(ends(), before);
+  EXPECT_EQ(cluster_->newest_map()->feature_level, 0u);
+}
+
+TEST_F(OpeningTest, NoKeyIsMissingBeforeARestore) {
+  Begin({.await_restore = true});
+  EXPECT_EQ(StaleGet().code, kv::Code::kUnavailable);
+  AnnounceAll(kv::kFeatureLevel);
+  EXPECT_TRUE(cluster_->newest_map()->restore.awaited);
+  EXPECT_EQ(StaleGet().code, kv::Code::kUnavailable);
 }
 
 TEST(HostTest, ANewClusterOpensItsFirstSessionAtARandomNumber) {
-  HostCluster cluster(3, {.first_session_wait_ticks = 1000});
-  AskForSession(cluster, 900);
-  cluster.Tick(30);
-  EXPECT_FALSE(cluster.answers()->Has(900));
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{2, 0, 77}).ok());
-  cluster.Tick(2);
-  const kv::SessionId first = cluster.answers()->Of(900).session;
+  HostCluster cluster(3);
+  const kv::SessionId first = OpenSession(cluster);
   EXPECT_GT(first, uint64_t{1} << 32);
   EXPECT_EQ(OpenSession(cluster), first + 1);
   // A cluster that is restored from copies must not repeat its numbers.
@@ -188,21 +216,11 @@ TEST(HostTest, ANewClusterOpensItsFirstSessionAtARandomNumber) {
   EXPECT_GT(OpenSession(cluster), first + 2);
 }
 
-TEST(HostTest, AClusterThatStaysBelowLevelTwoOpensSessionsAfterAWait) {
-  HostCluster cluster(3, {.first_session_wait_ticks = 50});
-  AskForSession(cluster, 900);
-  cluster.Tick(52);
-  EXPECT_EQ(cluster.answers()->Of(900).session, 1u);
-}
-
-// Before all servers know of it, it is an ordinary put.
 TEST(HostTest, WhoPutsBlindlyIsNotToldWhatWasThere) {
   HostCluster cluster(5);
   cluster.Call(Put("a", "1"));
   Operation operation = Put("a", "2");
   operation.options.Set(kv::Option::kBlind);
-  EXPECT_EQ(cluster.Call(operation).value, "1");
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
   const kv::SessionId session = OpenSession(cluster);
   const kv::Result first = cluster.Call(With(operation, session, 1));
   EXPECT_EQ(first.code, kv::Code::kOk) << first.message;

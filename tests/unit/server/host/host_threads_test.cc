@@ -74,7 +74,9 @@ class Nodes {
       line.address = {"localhost", static_cast<uint16_t>(50051 + i)};
       file.servers.push_back(line);
     }
-    map_ = std::make_shared<const kv::ClusterMap>(kv::InitialClusterMap(file));
+    kv::ClusterMap map = kv::InitialClusterMap(file);
+    map.feature_level = kv::kFeatureLevel;
+    map_ = std::make_shared<const kv::ClusterMap>(std::move(map));
     for (int i = 0; i < kNodes; ++i) Start(i);
     ticker_ = std::thread([this] {
       std::unique_lock lock(stop_mutex_);

@@ -10,7 +10,7 @@ class LockTurnsTest : public DataModelHostTest {
   using State = kv::QueuePlace::State;
 
   void SetUp() override {
-    Start({}, kv::kBudgetLevel);
+    Start();
     key_ = KeyIn(0);
   }
   uint64_t Poll(kv::QueuePlace place) {

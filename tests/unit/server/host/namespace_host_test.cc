@@ -20,7 +20,7 @@ class NamespaceHostTest : public DataModelHostTest {
  protected:
   using Keys = std::vector<std::string>;
 
-  void SetUp() override { Start({}, kv::kNamespaceLevel); }
+  void SetUp() override { Start(); }
 
   void Add(kv::NamespaceSettings settings) {
     settings.name = settings.prefix.substr(0, 1);

@@ -265,7 +265,6 @@ TEST(DiskReports, ARestartedPeerGetsOneWhenItConnects) {
   cluster.WatchDisk(0, &disk);
   cluster.Crash(0);
   cluster.Restart(0);
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
   const auto reported = [&cluster] {
     const raft::NodeId sender = cluster.map().nodes[0].id;
     return cluster.host(1)->rooms().ServerOf(sender).disk.free;
@@ -275,31 +274,9 @@ TEST(DiskReports, ARestartedPeerGetsOneWhenItConnects) {
 
   cluster.Crash(1);
   cluster.Restart(1);
-  cluster.host(0)->OnPeerLevel(cluster.map().nodes[1].id, 1);
+  cluster.host(0)->OnPeerLevel(cluster.map().nodes[1].id, kv::kFeatureLevel);
   cluster.Tick();
   EXPECT_EQ(reported(), kFreeBytes);
-}
-
-TEST(DiskReports, ASpareReportsItsReserveOnceTheLevelAllowsIt) {
-  constexpr int64_t kReserveBytes = 256 << 20;
-  constexpr int kSpare = 3;
-  // An ample disk, whose reports are rare.
-  kv::SpaceLedger disk([] { return 20 * kReserveBytes; }, kReserveBytes);
-  testing::HostCluster cluster(4);
-  ASSERT_EQ(cluster.map().Spares().size(), 1);
-  cluster.WatchDisk(kSpare, &disk);
-  cluster.Crash(kSpare);
-  cluster.Restart(kSpare);
-  const auto reported = [&cluster] {
-    const raft::NodeId spare = cluster.map().nodes[kSpare].id;
-    return cluster.host(0)->rooms().ServerOf(spare).disk;
-  };
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{1}).ok());
-  cluster.Tick(100);
-  ASSERT_EQ(reported().free, 19 * kReserveBytes);
-  ASSERT_TRUE(cluster.Change(kv::RaiseLevel{kv::kPlanLevel, 0, 2}).ok());
-  cluster.Tick(100);
-  EXPECT_EQ(reported().reserve, kReserveBytes);
 }
 
 }  // namespace

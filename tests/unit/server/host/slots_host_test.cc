@@ -160,8 +160,6 @@ class SlotsHostTest : public ::testing::Test {
     }
     slots_.assign(slots.begin(), slots.end());
     for (const std::string& key : keys_) Append(key);
-    const absl::Status raised = cluster_->Change(kv::RaiseLevel{1});
-    ASSERT_TRUE(raised.ok()) << raised;
   }
   void Move(GroupId to) {
     const absl::Status status = cluster_->Change(kv::StartMove{slots_, to});

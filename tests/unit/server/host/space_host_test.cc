@@ -20,7 +20,7 @@ class SpaceHostTest : public DataModelHostTest {
   static constexpr kv::Millis kDay = 86'400'000;
 
   void SetUp() override {
-    Start({}, kv::kLedgerLevel);
+    Start();
     free_.fill(kAmple);
     for (int node = 0; node < 5; ++node) {
       cluster_->Crash(node);

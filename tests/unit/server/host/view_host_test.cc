@@ -27,8 +27,6 @@ class ViewHostTest : public ::testing::Test {
   void Start(uint32_t groups, const HostOptions& options = {}) {
     hosts_.emplace(5, options, groups);
     for (uint64_t group = 0; group < groups; ++group) Leader(group);
-    // The leader may have raised the level automatically.
-    hosts_->Change(kv::RaiseLevel{kv::kViewLevel, 0, 1}).IgnoreError();
     hosts_->Tick(20);
   }
   int Leader(uint64_t group = 0) {

@@ -107,8 +107,11 @@ class LargeFirstStartTest : public FirstStartTest {
   }
 };
 
-TEST_F(LargeFirstStartTest, ARaisedFeatureLevelShowsThatItHasRun) {
-  cluster_.feature_level = kv::kNeighborLevel;
+TEST_F(LargeFirstStartTest, TheMapShowsThatItHasRun) {
+  cluster_.generation = 77;
+  cluster_.has_unseen_servers = true;
+  EXPECT_EQ(KindOf("nnnnnnnnnnnnnnnnnnr"), Kind::kBegin);
+  cluster_.has_unseen_servers = false;
   EXPECT_EQ(KindOf("nnnnnnnnnrrrrrrrrrr"), Kind::kJoin);
   EXPECT_EQ(KindOf("------------------r", MayLack::kAnybody), Kind::kJoin);
   // Group 0 may have new members that never met this server.

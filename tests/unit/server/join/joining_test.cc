@@ -406,8 +406,11 @@ TEST_F(JoiningTest, ACorruptVouchedFilePreventsAStartUntilAllServersHaveRun) {
   WriteText(path, "kv739 pee");
   EXPECT_THAT(Fail(kExitDirectory), HasSubstr(path));
   std::filesystem::remove(path);
-  ASSERT_TRUE(Begin()->directory->KeepLevel(kv::kGenerationLevel).ok());
-  WriteText(path, "kv739 pee");
+  {
+    const auto running = Begin();
+    WriteText(path, "kv739 pee");
+    running->directory->DeleteVouched();
+  }
   EXPECT_TRUE(Begin().ok());
 }
 

@@ -42,12 +42,13 @@ class NeighborWires : public Transport {
   std::vector<std::pair<raft::NodeId, std::string>> sent;
 };
 
-kv::ClusterMap MapOfServers(int count, uint32_t level = kv::kNeighborLevel) {
+kv::ClusterMap MapOfServers(int count) {
   std::string file;
   for (int i = 1; i <= count; ++i) absl::StrAppend(&file, "h", i, ":1\n");
   kv::ClusterMap map =
       kv::InitialClusterMap(*kv::ParseClusterFile(file, "test"));
-  map.feature_level = level;
+  map.feature_level = kv::kFeatureLevel;
+  map.generation = 77;
   return map;
 }
 
@@ -84,29 +85,25 @@ TEST(Neighbors, TheirNumberDoesNotGrowWithTheCluster) {
   }
 }
 
-TEST(Neighbors, SmallClustersAndEarlierReleasesConnectAllServers) {
+TEST(Neighbors, SmallClustersConnectAllServers) {
   EXPECT_EQ(Member(MapOfServers(15), 2).wires.wanted, std::nullopt);
-  EXPECT_EQ(Member(MapOfServers(100, 9), 2).wires.wanted, std::nullopt);
 }
 
 TEST(Neighbors, StayFewAfterAVouchedStartThatLacksAServer) {
-  for (const uint32_t level : {0, 1}) {  // 1: with hash tags
-    const kv::ClusterMap map = MapOfServers(100, level);
-    const raft::NodeId far = map.groups[7].members[0];
-    Member member(map, 2);
-    Member reporter(map, 0);
-    reporter.TellRoster(&member, 1);
-    EXPECT_FALSE(member.neighbors.IsThere(far));
-    reporter.TellRoster(&member, Neighbors::kNewClusterMs);
-    member.neighbors.Tick(Neighbors::kNewClusterMs);
-    EXPECT_THAT(member.wires.wanted, Optional(SizeIs(9)));
-    EXPECT_TRUE(member.neighbors.IsThere(far));
-  }
+  kv::ClusterMap map = MapOfServers(100);
+  map.has_unseen_servers = true;
+  Member member(map, 2);
+  Member reporter(map, 0);
+  reporter.TellRoster(&member, Neighbors::kNewClusterMs);
+  member.neighbors.Tick(Neighbors::kNewClusterMs);
+  EXPECT_THAT(member.wires.wanted, Optional(SizeIs(9)));
+  EXPECT_TRUE(member.neighbors.IsThere(map.groups[7].members[0]));
 }
 
 TEST(Neighbors, AllServersConnectWhileOneMayNeverHaveRun) {
-  for (const uint32_t level : {0u, kv::kNeighborLevel}) {
-    const auto map = std::make_shared<kv::ClusterMap>(MapOfServers(100, level));
+  for (const bool unseen : {false, true}) {
+    const auto map = std::make_shared<kv::ClusterMap>(MapOfServers(100));
+    map->has_unseen_servers = unseen;
     const MapHolder maps(map);
     NeighborWires wires;
     Neighbors({.self = map->groups[2].members[0],
@@ -114,7 +111,7 @@ TEST(Neighbors, AllServersConnectWhileOneMayNeverHaveRun) {
                .vouched = false},
               &maps, &wires)
         .OnNewMap();
-    EXPECT_EQ(wires.wanted.has_value(), level != 0);
+    EXPECT_EQ(wires.wanted.has_value(), !unseen);
   }
 }
 

@@ -22,34 +22,63 @@ class Wires : public Transport {
   std::set<uint64_t> up;
 };
 
-TEST(PeerLevels, TheLevelRisesWhenAllThatAreNeededKnowIt) {
-  kv::ClusterMap map = kv::InitialClusterMap(
-      *kv::ParseClusterFile("a:1\nb:1\nc:1\nd:1\n", "test"));
-  Wires wires;
-  PeerLevels levels(map.nodes[0].id, &wires);
-  for (size_t i = 1; i < 4; ++i) {
-    wires.up.insert(map.nodes[i].id.value());
-    levels.Said(map.nodes[i].id, 0);
+class PeerLevelsTest : public ::testing::Test {
+ protected:
+  void Connect(size_t server, uint32_t level) {
+    wires_.up.insert(map_.nodes[server].id.value());
+    levels_.Said(map_.nodes[server].id, level);
   }
-  levels.Said(map.nodes[1].id, 1);
-  levels.Said(map.nodes[2].id, kv::kFeatureLevel + 1);
-  EXPECT_FALSE(levels.Decide(map)) << "one has the first release";
-  levels.Said(map.nodes[3].id, 1);
-  const auto raise = levels.Decide(map);
-  ASSERT_TRUE(raise);
-  EXPECT_EQ(raise->level, 1u);
-  EXPECT_EQ(raise->epoch, map.epoch);
-  EXPECT_TRUE(kv::ApplyDirectoryChange(&map, *raise).ok());
+  void Disconnect(size_t server) {
+    wires_.up.erase(map_.nodes[server].id.value());
+  }
+  // The level after the change that is decided, if any.
+  uint32_t Step() {
+    std::optional<kv::DirectoryChange> change = levels_.Decide(map_);
+    if (!change) return map_.feature_level;
+    if (auto* raise = std::get_if<kv::RaiseLevel>(&*change)) {
+      raise->generation = 77;
+    }
+    map_ = kv::ApplyDirectoryChange(&map_, *change).value();
+    return map_.feature_level;
+  }
+
+  kv::ClusterMap map_ = kv::InitialClusterMap(
+      *kv::ParseClusterFile("a:1\nb:1\nc:1\nd:1\n", "test"));
+  Wires wires_;
+  PeerLevels levels_{map_.nodes[0].id, &wires_};
+};
+
+TEST_F(PeerLevelsTest, TheLevelRisesWhenAllThatAreNeededKnowIt) {
+  Connect(1, kv::kFeatureLevel);
+  Connect(2, kv::kFeatureLevel + 1);
+  Connect(3, 0);
+  EXPECT_EQ(Step(), 0u) << "one has not said its level yet";
+  Connect(3, kv::kOldestLevel);
+  EXPECT_EQ(Step(), kv::kOldestLevel);
+  EXPECT_TRUE(map_.AllServersHaveRun());
 
   // It may come back with what it had before.
-  wires.up.erase(map.nodes[3].id.value());
-  EXPECT_FALSE(levels.Decide(map));
-  map.nodes[3].state = kv::NodeState::kLeaving;
-  EXPECT_FALSE(levels.Decide(map)) << "its groups need it still";
-  map.nodes[3].state = kv::NodeState::kLeft;
-  EXPECT_TRUE(levels.Decide(map));
-  map.feature_level = kv::kFeatureLevel;
-  EXPECT_FALSE(levels.Decide(map));
+  Disconnect(3);
+  EXPECT_FALSE(levels_.Decide(map_));
+  map_.nodes[3].state = kv::NodeState::kLeaving;
+  EXPECT_FALSE(levels_.Decide(map_)) << "its groups need it still";
+  map_.nodes[3].state = kv::NodeState::kLeft;
+  EXPECT_EQ(Step(), kv::kFeatureLevel);
+  EXPECT_FALSE(levels_.Decide(map_));
+}
+
+TEST_F(PeerLevelsTest, AClusterOpensWithoutItsAbsentServers) {
+  Connect(1, kv::kFeatureLevel);
+  Connect(2, kv::kOldestLevel);
+  EXPECT_EQ(Step(), 0u) << "the previous release is connected";
+  Disconnect(2);
+  EXPECT_EQ(Step(), kv::kFeatureLevel);
+  Connect(2, kv::kFeatureLevel);
+  EXPECT_FALSE(levels_.Decide(map_));
+  EXPECT_FALSE(map_.AllServersHaveRun());
+  Connect(3, kv::kFeatureLevel);
+  Step();
+  EXPECT_TRUE(map_.AllServersHaveRun());
 }
 
 }  // namespace

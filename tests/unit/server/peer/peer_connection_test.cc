@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 
 #include "gtest/gtest.h"
+#include "kv/base/types.h"
 #include "server/peer/peer_link.h"
 
 namespace kv739::server {
@@ -187,25 +188,54 @@ TEST_F(PeerConnectionTest, EveryHalfOfAnAnswerIsWaitedFor) {
   EXPECT_TRUE(link_->Connected());
 }
 
-TEST_F(PeerConnectionTest, BothSidesSayTheirLevelOnce) {
+std::string BatchOf(uint32_t level, bool with_message = false) {
   ::raft::v1::PeerBatch batch;
-  batch.set_feature_level(3);
-  const std::string level =
-      EncodeFrame({FrameType::kBatch, 1, batch.SerializeAsString()});
+  batch.set_feature_level(level);
+  if (with_message) {
+    auto* const message = batch.add_messages();
+    message->set_term(1);
+    message->mutable_timeout_now();
+  }
+  return EncodeFrame({FrameType::kBatch, 1, batch.SerializeAsString()});
+}
+
+TEST_F(PeerConnectionTest, BothSidesSayTheirLevelOnce) {
   Make(NodeId());
   connection_->Accept({7, NodeId(2), NodeId(1), 9});
-  Say(level);
-  Say(level);
-  EXPECT_EQ(levels_, (std::vector<uint32_t>{0, 3}));
+  Say(BatchOf(kv::kOldestLevel));
+  Say(BatchOf(kv::kOldestLevel));
+  EXPECT_EQ(levels_, (std::vector<uint32_t>{0, kv::kOldestLevel}));
   EXPECT_EQ(Heard(), (std::vector{FrameType::kHello, FrameType::kBatch}));
 }
 
-TEST_F(PeerConnectionTest, TheFirstReleaseSaysNoLevel) {
+TEST_F(PeerConnectionTest, MessagesWaitForTheLevel) {
+  link_->too_old = true;
   Make(NodeId(2));
   connection_->Open();
-  Say(Hello(2, 1) + EncodeFrame({FrameType::kBatch, 1, {}}));
-  EXPECT_TRUE(connection_->confirmed());
-  EXPECT_EQ(levels_, std::vector<uint32_t>{0});
+  Say(Hello(2, 1) + BatchOf(0, /*with_message=*/true));
+  EXPECT_EQ(messages_, 0u);
+  Say(BatchOf(kv::kOldestLevel));
+  EXPECT_EQ(messages_, 1u);
+  EXPECT_FALSE(link_->State().too_old);
+}
+
+TEST_F(PeerConnectionTest, AnOlderReleaseIsRejected) {
+  Make(NodeId());
+  connection_->Accept({7, NodeId(2), NodeId(1), 9});
+  Say(BatchOf(kv::kOldestLevel - 1, /*with_message=*/true));
+  EXPECT_EQ(ended_, absl::FailedPreconditionError(DescribeOldPeer("other:1")));
+  EXPECT_EQ(Heard(), (std::vector{FrameType::kHello, FrameType::kRefusal}));
+  EXPECT_EQ(messages_, 0u);
+  EXPECT_TRUE(link_->State().too_old);
+}
+
+TEST_F(PeerConnectionTest, APeerThatSaysNoLevelIsRejected) {
+  Make(NodeId(2));
+  connection_->Open();
+  Say(Hello(2, 1) + BatchOf(0, /*with_message=*/true));
+  connection_->CheckTime(After(PeerConnection::kMaxGreeting));
+  EXPECT_EQ(ended_, absl::FailedPreconditionError(DescribeOldPeer("other:1")));
+  EXPECT_EQ(messages_, 0u);
 }
 
 // A socket that is gone is found by who sends, and ends it in its own thread.

@@ -13,6 +13,7 @@
 #include <string>
 
 #include "gtest/gtest.h"
+#include "kv/base/types.h"
 #include "raft/v1/raft.pb.h"
 #include "server/peer/peer_frame.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
@@ -56,8 +57,9 @@ class RawPeer {
            EncodeFrame(
                {FrameType::kHello, map_epoch, EncodeHelloPayload(identity)});
   }
-  static std::string Batch(const ::raft::v1::PeerBatch& batch,
+  static std::string Batch(::raft::v1::PeerBatch batch,
                            uint64_t map_epoch = 0) {
+    if (!batch.messages().empty()) batch.set_feature_level(kv::kFeatureLevel);
     return EncodeFrame(
         {FrameType::kBatch, map_epoch, batch.SerializeAsString()});
   }
