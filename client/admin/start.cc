@@ -439,10 +439,6 @@ int StartServer(Client* client, const std::string& server, bool is_new,
                      "as a new server with an empty data directory");
     return KV739_E_REFUSED;
   }
-  if (!zone.empty() && servers.map().feature_level < kv::kZoneLevel) {
-    *message = absl::StrCat("zones require feature level ", kv::kZoneLevel);
-    return KV739_E_REFUSED;
-  }
   Start start(&servers, file_map, *address, is_new, zone);
   const auto began = std::chrono::steady_clock::now();
   bool had_process = true;

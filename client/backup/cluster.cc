@@ -72,11 +72,6 @@ const kv::BackupInfo* FindBackup(const kv::ClusterFacts& facts,
   return nullptr;
 }
 
-bool PredatesNamespaces(const absl::StatusOr<kv::BackupAnswer>& answer) {
-  return answer.ok() ? !answer->rejection.empty()
-                     : absl::IsInvalidArgument(answer.status());
-}
-
 Call Cluster::Send(kv::Request request, uint32_t timeout_ms) {
   Call call;
   call.result_ = std::make_shared<std::optional<kv::Result>>();

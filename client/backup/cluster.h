@@ -49,8 +49,6 @@ uint64_t CheckDate(Environment* environment);
 // Null if the cluster does not know the name.
 const kv::BackupInfo* FindBackup(const kv::ClusterFacts& facts,
                                  absl::string_view name);
-// Whether this answer to kv::ListNamespaces is from below kv::kNamespaceLevel.
-bool PredatesNamespaces(const absl::StatusOr<kv::BackupAnswer>& answer);
 
 class Cluster {
  public:

@@ -41,8 +41,6 @@ absl::StatusOr<Cut> CutMaker::Try(
   if (KV739_PLANTED(B7_point_of_closed_keys)) for_point = false;
   const absl::Status described = Describe(for_point);
   absl::StatusOr<Cut> cut = described.ok() ? AskForCut(checksum) : described;
-  // The cluster is below kv::kViewLevel.
-  if (absl::IsInvalidArgument(cut.status())) cut = SendRounds(checksum);
   if (cut.ok() && for_point && cut->restoring()) cut = KeysAreClosed();
   if (cut.ok()) return cut;
   Postpone(kv::CutRun::kRetryMs);
@@ -74,7 +72,6 @@ absl::Status CutMaker::UpdateNamespaces() {
       {kMetadataGroup}, [](raft::GroupId) { return kv::ListNamespaces(); });
   if (!answers.ok()) return answers.status();
   absl::StatusOr<kv::BackupAnswer>& listed = answers->begin()->second;
-  if (PredatesNamespaces(listed)) listed = kv::BackupAnswer();
   if (!listed.ok()) return listed.status();
   namespaces_ = std::move(listed->namespaces);
   namespaces_epoch_ = facts_.map_epoch;
@@ -99,28 +96,6 @@ absl::StatusOr<Cut> CutMaker::AskForCut(
   }
   // Not the time before: a write that is dated later must not be in the cut.
   return Cut{cluster_.environment().WallMillis(), std::move(answer->cuts)};
-}
-
-absl::StatusOr<Cut> CutMaker::SendRounds(
-    const std::optional<kv::ChecksumScope>& checksum) {
-  uint64_t unix_ms = 0;
-  run_.Begin(facts_, cluster_.environment().Random(), cluster_.now());
-  while (!run_.done()) {
-    kv::CutRound round = run_.Next();
-    round.checksum = checksum;
-    const absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
-        run_.groups(), [&round](raft::GroupId) { return round; });
-    if (round.round == kv::CutRound::Round::kPause ||
-        round.round == kv::CutRound::Round::kAlone) {
-      unix_ms = cluster_.environment().WallMillis();
-    }
-    // Even a program that is stopping ends the pauses.
-    run_.Add(answers.value_or(Cluster::Answers{{kMetadataGroup, Stopped()}}),
-             cluster_.now());
-  }
-  Postpone(run_.retry_after_ms());
-  if (!run_.status().ok()) return run_.status();
-  return Cut{unix_ms, run_.cuts()};
 }
 
 }  // namespace kv739::backup

@@ -39,15 +39,12 @@ class CutMaker {
   absl::Status UpdateNamespaces();
   absl::StatusOr<Cut> AskForCut(
       const std::optional<kv::ChecksumScope>& checksum);
-  absl::StatusOr<Cut> SendRounds(
-      const std::optional<kv::ChecksumScope>& checksum);
   void Postpone(uint64_t ms);
 
   Cluster& cluster_;
   kv::ClusterFacts facts_;
   std::vector<kv::NamespaceSettings> namespaces_;
   uint64_t namespaces_epoch_ = 0;  // they are of this map, or of a later one
-  kv::CutRun run_;
   uint64_t next_attempt_ = 0;
 };
 

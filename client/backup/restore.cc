@@ -55,9 +55,8 @@ class RestoreRun {
     const absl::StatusOr<SourceSurvey> survey = source_.Survey(
         target_.facts(), /*checks_room=*/!target_.facts().restore.running);
     if (!survey.ok()) return survey.status();
-    if (!target_.is_standby()) {
-      if (!survey->example.empty()) status = CheckLevel(*survey);
-      if (survey->keys + survey->expired == 0) status = CheckUnmatchedPrefix();
+    if (!target_.is_standby() && survey->keys + survey->expired == 0) {
+      status = CheckUnmatchedPrefix();
     }
     if (!status.ok()) return status;
     expected_ = survey->persistent;
@@ -155,34 +154,6 @@ class RestoreRun {
     }
     cluster_.environment().OnWarning(what);
     return absl::OkStatus();
-  }
-
-  // Servers check the feature level first, even of a transaction that can never
-  // write. Other failures pass, or the restore meets them again.
-  absl::Status CheckLevel(const SourceSurvey& survey) {
-    constexpr uint32_t kProbeTimeoutMs = 1000;
-    const std::string& key = survey.example;
-    using Kind = kv::Comparison::Kind;
-    kv::Transaction never;
-    never.comparisons = {{Kind::kAbsent, key}, {Kind::kPresent, key}};
-    const std::string value = kv::EncodeHash({{"f", "v"}});  // fits each type
-    never.branches[kv::kThen] = {
-        {kv::Action::kPut, key, value, survey.options}};
-    absl::StatusOr<kv::Request> request =
-        kv::TransactionRequest(never, survey.extended ? kv::Extend() : nullptr);
-    if (!request.ok()) return request.status();
-    Call call = cluster_.Send(*std::move(request), kProbeTimeoutMs);
-    while (!call.done()) {
-      absl::Status status = cluster_.Wait(cluster_.After(kProbeTimeoutMs));
-      if (!status.ok()) return status;
-    }
-    const kv::Result result = call.Take();
-    if (result.code != kv::Code::kUnsupported) return absl::OkStatus();
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the backup has keys with ",
-        survey.extended ? "a collection or a long name"
-                        : survey.options.newest().phrase,
-        ", such as \"", absl::Utf8SafeCHexEscape(key), "\": ", result.message));
   }
 
   absl::Status CheckNamespaces() {

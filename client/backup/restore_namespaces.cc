@@ -65,12 +65,6 @@ absl::StatusOr<NamespaceList> PlanNamespaces(Cluster* cluster,
   if (covered.empty()) return missing;
   const absl::StatusOr<kv::BackupAnswer> target =
       cluster->Ask(kMetadataGroup, kv::ListNamespaces());
-  if (PredatesNamespaces(target)) {
-    return CannotCreateNamespaces(
-        absl::StrCat("the backup has namespaces, which require feature level ",
-                     kv::kNamespaceLevel),
-        "upgrade all servers");
-  }
   if (!target.ok()) return target.status();
   for (const kv::NamespaceSettings& saved : covered) {
     const auto same = FindCounterpart(saved, target->namespaces);

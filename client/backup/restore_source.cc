@@ -319,15 +319,6 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         survey.bytes += bytes;
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
         of_target.Add(key.key, key);
-        const kv::Options options = kv::PutOptions(key);
-        if (!survey.extended) {
-          survey.extended =
-              key.key.size() > kv::kMaxKeyBytes || kv::IsCollection(key.type);
-          if (survey.extended || options.level() > survey.options.level()) {
-            survey.options = options;
-            survey.example = std::string(kv::OwnerOfKey(key.key));
-          }
-        }
         const size_t old_size = kv::OwnerOfKey(key.key).size() -
                                 description_.prefix.size() +
                                 source_prefix_.size();

@@ -36,9 +36,6 @@ struct SourceSurvey {
   uint64_t bytes = 0;
   uint64_t expired = 0;
   kv::KeySum persistent;  // what the target must come to
-  kv::Options options;    // of the put that needs the highest feature level
-  std::string example;    // its key; empty: no put needs a level
-  bool extended = false;  // there is a collection or a long key
 };
 
 // What one step of a standby writes.

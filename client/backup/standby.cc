@@ -100,13 +100,7 @@ class StandbyRun {
     return ChangeMap(&cluster_, change, &facts_);
   }
 
-  absl::Status Describe() {
-    absl::Status status = Change({StandbyChange::kDescribe});
-    if (!absl::IsInvalidArgument(status)) return status;
-    return absl::FailedPreconditionError(
-        absl::StrCat("this needs feature level ", kv::kStandbyLevel,
-                     ": upgrade all servers"));
-  }
+  absl::Status Describe() { return Change({StandbyChange::kDescribe}); }
 
   absl::Status Open(const kv::ChangeStandby& change) {
     absl::Status status = Change(change);

@@ -25,12 +25,11 @@ class Planner {
       : environment_(*environment), survey_(std::move(survey)) {}
 
   absl::StatusOr<Plan> Run(const std::vector<std::string>& lost) {
-    if (survey_.map.feature_level < kv::kBackupLevel) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          "a recovery needs feature level ", kv::kBackupLevel,
-          ", but the cluster has level ", survey_.map.feature_level,
-          ", which cannot rise while servers are lost. Save the keys with "
-          "`kv739 export --stale`, and import them into a new cluster"));
+    if (survey_.map.generation == 0) {
+      return absl::FailedPreconditionError(
+          "a cluster that has never opened cannot be recovered. Save the keys "
+          "with "
+          "`kv739 export --stale`, and import them into a new cluster");
     }
     absl::Status status = FindLost(lost);
     if (status.ok()) status = survey_.CheckAllRespond(plan_.order);

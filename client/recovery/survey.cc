@@ -78,11 +78,10 @@ bool IsFinal(const absl::Status& status) {
 
 absl::Status FailureAt(const std::string& server, const absl::Status& status) {
   if (absl::IsUnimplemented(status)) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        server, " does not support recovery, which needs feature level ",
-        kv::kBackupLevel,
-        ": it is of an earlier release, or is waiting to "
-        "start a new cluster"));
+    return absl::FailedPreconditionError(
+        absl::StrCat(server,
+                     " does not support recovery: it is waiting to "
+                     "start a new cluster"));
   }
   return {status.code(), absl::StrCat(server, ": ", status.message())};
 }

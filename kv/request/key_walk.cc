@@ -15,7 +15,6 @@ constexpr size_t kSafeDeletionKeys =
 }  // namespace
 
 Request KeyDeletion::Next() const {
-  if (max_keys_ == 1) return {{Action::kDelete, queue_.front()}};
   Transaction transaction;
   transaction.branches[kThen].reserve(NextKeys());
   for (size_t n = 0; n < NextKeys(); ++n) {
@@ -31,24 +30,12 @@ bool KeyDeletion::Add(const Result& result) {
     max_keys_ = kSafeDeletionKeys;
     return true;
   }
-  // While a server is down, the cluster may stay below its level.
-  const bool lacks_transactions =
-      result.code == Code::kUnsupported ||
-      (result.code == Code::kTimeout && result.subcode == Subcode::kNeedsLevel);
-  if (lacks_transactions && max_keys_ > 1) {
-    max_keys_ = 1;
-    return true;
-  }
   unknown_ = result.code == Code::kUnknown ? keys : 0;
   if (!result.ok()) return false;
-  if (max_keys_ == 1) {
-    deleted_ += result.found ? 1 : 0;
-  } else {
-    const std::vector<StepResult>& steps = result.transaction->results;
-    deleted_ += KV739_PLANTED(N3_deletion_counts_missing_keys)
-                    ? std::ssize(steps)
-                    : std::ranges::count_if(steps, &StepResult::found);
-  }
+  const std::vector<StepResult>& steps = result.transaction->results;
+  deleted_ += KV739_PLANTED(N3_deletion_counts_missing_keys)
+                  ? std::ssize(steps)
+                  : std::ranges::count_if(steps, &StepResult::found);
   queue_.erase(queue_.begin(), queue_.begin() + static_cast<ptrdiff_t>(keys));
   return true;
 }

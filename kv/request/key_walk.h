@@ -21,8 +21,7 @@ namespace kv739::kv {
 // The pages of one walk that may be deleted concurrently.
 inline constexpr size_t kMaxDeletionsInFlight = 64;
 
-// Deletes a queue of keys in transactions, which return no values. A cluster
-// that is too old for transactions gets one delete at a time.
+// Deletes a queue of keys in transactions, which return no values.
 //
 // Queue only one page: servers read the values that they delete, and only the
 // end of a page bounds their size.
@@ -30,7 +29,7 @@ class KeyDeletion {
  public:
   void Push(std::string key) { queue_.push_back(std::move(key)); }
   const std::deque<std::string>& queue() const { return queue_; }
-  // For another page. It keeps what this one has learned about the cluster.
+  // For another page. It keeps what this one has learned about their sizes.
   KeyDeletion WithoutKeys() const {
     KeyDeletion next;
     next.max_keys_ = max_keys_;
@@ -49,7 +48,7 @@ class KeyDeletion {
   size_t NextKeys() const { return std::min(queue_.size(), max_keys_); }
 
   std::deque<std::string> queue_;
-  size_t max_keys_ = kMaxTransactionSteps;  // 1: without transactions
+  size_t max_keys_ = kMaxTransactionSteps;
   uint64_t deleted_ = 0;
   uint64_t unknown_ = 0;
 };

@@ -96,7 +96,7 @@ class TwoSurvivors : public Environment {
   TwoSurvivors() {
     report.map = MapOfGroups(1);
     report.map.epoch = 1;
-    report.map.feature_level = kv::kBackupLevel;
+    report.map.generation = 7;
     kv::SurveyedReplica& replica = report.replicas.emplace_back();
     for (uint64_t id = 1; id <= 5; ++id) {
       report.map.servers.push_back({NodeId(id), "a:" + std::to_string(id)});
@@ -155,11 +155,11 @@ TEST(RecoveryRules, ChoosesTheLongestLogThatIsReadable) {
   EXPECT_TRUE(absl::IsFailedPrecondition(cluster.Make().status()));
 }
 
-TEST(RecoveryRules, NeedsItsFeatureLevel) {
+TEST(RecoveryRules, NeedsAClusterThatHasOpened) {
   TwoSurvivors cluster;
-  cluster.report.map.feature_level = kv::kBackupLevel - 1;
-  EXPECT_TRUE(absl::StrContains(cluster.Make().status().message(),
-                                "needs feature level 6"));
+  cluster.report.map.generation = 0;
+  EXPECT_TRUE(
+      absl::StrContains(cluster.Make().status().message(), "has never opened"));
 }
 
 TEST(RecoveryRules, RenewalEndsSessionsAndSubscriptions) {

@@ -5,8 +5,10 @@
 #include <optional>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/backup/cluster.h"
 #include "kv/feed/feed_writer.h"
 #include "tests/simulation/sim_clients.h"
 #include "tests/simulation/sim_net.h"
@@ -19,6 +21,7 @@ namespace {
 
 // With a slow clock, and a write to the WAL that is in progress.
 constexpr uint64_t kLongestPauseNanos = (kv::kMaxPauseMs + 70) * kMillisecond;
+constexpr uint64_t kRoundNanos = backup::Cluster::kTimeoutMs * kMillisecond;
 // Events that are proposed before the next trim is, unless a burst is larger.
 constexpr uint64_t kFeedSlackBytes = 16'000;
 
@@ -40,8 +43,14 @@ void Cuts::Send(kv::Request request, uint64_t timeout, SimProgram::Done done) {
   }
   const auto round = BackupRequestOf<kv::CutRound>(request);
   if (!round) {
-    return world_->clients().front()->Execute(std::move(request), nullptr,
-                                              std::move(done), timeout);
+    return world_->clients().front()->Execute(
+        std::move(request), nullptr,
+        [this, done = std::move(done)](kv::Result result) {
+          const auto answer = kv::DecodeBackupAnswer(result.value);
+          if (answer && answer->facts) facts_ = *answer->facts;
+          done(std::move(result));
+        },
+        timeout);
   }
   if (round->round == kv::CutRound::Round::kPause && !world_->calm() &&
       world_->now() >= held_until_) {
@@ -61,12 +70,14 @@ void Cuts::Send(kv::Request request, uint64_t timeout, SimProgram::Done done) {
 
 void Cuts::AskForCut(kv::Request request, uint64_t timeout,
                      SimProgram::Done done) {
-  // With points this frequent, an older program leaves no pause for a view.
+  // With points this frequent, rounds from outside leave no pause for a view.
   if (sends_rounds_ &&
       !(world_->calm() && world_->profile().has(Fault::kViews))) {
-    return world_->queue().Add(world_->now(), [done = std::move(done)] {
-      done(kv::Failure(kv::Code::kInvalidArgument, "an older program"));
-    });
+    const auto rounds = std::make_shared<Rounds>(
+        Rounds{run_, BackupRequestOf<kv::MakeCut>(request)->checksum,
+               facts_.generation, std::move(done)});
+    rounds->run.Begin(facts_, random_.Next(), world_->now() / 1000);
+    return SendNextRound(rounds);
   }
   // To the checks, the whole call is one round.
   const kv::CutRound round{kv::CutRound::Round::kAlone, random_.Next()};
@@ -81,6 +92,42 @@ void Cuts::AskForCut(kv::Request request, uint64_t timeout,
         done(std::move(result));
       },
       timeout);
+}
+
+void Cuts::SendNextRound(const std::shared_ptr<Rounds>& rounds) {
+  if (rounds->run.done()) return AnswerWithCut(*rounds);
+  kv::CutRound round = rounds->run.Next();
+  round.checksum = rounds->checksum;
+  // The caller dies, and leaves the groups paused.
+  if (round.round == kv::CutRound::Round::kRead && !world_->calm() &&
+      world_->profile().has(Fault::kProgramFaults) && random_.Chance(1, 20)) {
+    return rounds->done(kv::Failure(kv::Code::kUnavailable, "the caller died"));
+  }
+  const auto answers = std::make_shared<kv::CutRun::Answers>();
+  const std::vector<raft::GroupId> groups = rounds->run.groups();
+  for (const raft::GroupId group : groups) {
+    Send(kv::BackupRequestFor(group, round), kRoundNanos,
+         [this, rounds, answers, group, all = groups.size()](kv::Result got) {
+           if (!answers->emplace(group, backup::AnswerOf(got)).second ||
+               answers->size() < all) {
+             return;
+           }
+           rounds->run.Add(*answers, world_->now() / 1000);
+           SendNextRound(rounds);
+         });
+  }
+}
+
+void Cuts::AnswerWithCut(const Rounds& rounds) {
+  run_ = rounds.run;
+  kv::BackupAnswer answer;
+  answer.rejection = std::string(run_.status().message());
+  answer.retry_after_ms = static_cast<uint32_t>(run_.retry_after_ms());
+  answer.generation = rounds.generation;
+  if (run_.status().ok()) answer.cuts = run_.cuts();
+  kv::Result result;
+  result.value = kv::EncodeBackupAnswer(answer);
+  rounds.done(std::move(result));
 }
 
 void Cuts::Strike(raft::GroupId group) {

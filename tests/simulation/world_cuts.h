@@ -6,8 +6,11 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <optional>
 
 #include "kv/request/backup.h"
+#include "kv/request/cut_run.h"
 #include "tests/simulation/sim_backup_checks.h"
 #include "tests/simulation/sim_program.h"
 #include "tests/support/sim_random.h"
@@ -24,7 +27,17 @@ class Cuts {
   void CheckFeeds();
 
  private:
+  // One attempt at a cut whose rounds are sent from here.
+  struct Rounds {
+    kv::CutRun run;
+    std::optional<kv::ChecksumScope> checksum;
+    uint64_t generation = 0;
+    SimProgram::Done done;
+  };
+
   void AskForCut(kv::Request request, uint64_t timeout, SimProgram::Done done);
+  void SendNextRound(const std::shared_ptr<Rounds>& rounds);
+  void AnswerWithCut(const Rounds& rounds);
   void Strike(raft::GroupId group);
   void Depose(SimServer* leader);
   void SendRound(kv::Request request, const kv::CutRound& round,
@@ -36,8 +49,10 @@ class Cuts {
   SimProgram& program_;
   BackupChecks& checks_;
   sim::SimRandom random_;
-  // Like those of earlier releases, the program sends the rounds itself.
+  // The rounds come from outside, as they do from a caller of gRPC's Cut.
   const bool sends_rounds_ = random_.Chance(1, 2);
+  kv::ClusterFacts facts_;   // that the program has last received
+  kv::CutRun run_;           // the last attempt, which limits the next pause
   uint64_t held_until_ = 0;  // rounds leave no earlier
   // Bytes of events, as of the last check.
   struct Feed {

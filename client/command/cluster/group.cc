@@ -38,15 +38,6 @@ bool AwaitMap(const Context& context, ClusterClient* client,
   });
 }
 
-// As FindDirectoryLeader(); and the cluster can do what is asked for.
-int FindLeaderOfLevel(Context& context, Survey* cluster) {
-  const int code = FindDirectoryLeader(context, cluster);
-  if (code != kOk || cluster->answers.map->feature_level() > 0) return code;
-  return context.Fail(kNo,
-                      "changing groups or slots requires feature level 1: "
-                      "upgrade all servers (see docs/operating/upgrading.md)");
-}
-
 // The leader may need a moment to connect to a spare that has just joined.
 int RequestGroup(Context& context, const Survey& cluster,
                  const v1::AddGroupRequest& request,
@@ -201,7 +192,7 @@ std::vector<raft::GroupId> GroupsWithFewSlots(const ClusterAnswers& answers) {
 int GroupAdd(Context& context, const std::vector<std::string>& servers,
              bool wait) {
   Survey cluster;
-  if (const int code = FindLeaderOfLevel(context, &cluster)) return code;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   v1::AddGroupRequest request;
   for (const std::string& server : servers) {
     request.add_servers(cluster.client->MappedName(server));
@@ -240,7 +231,7 @@ int GroupAdd(Context& context, const std::vector<std::string>& servers,
 
 int GroupRemove(Context& context, uint64_t group, bool undo, bool wait) {
   Survey cluster;
-  if (const int code = FindLeaderOfLevel(context, &cluster)) return code;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   v1::RemoveGroupRequest request;
   request.set_group(group);
   request.set_undo(undo);
@@ -376,7 +367,7 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
   Survey cluster;
   const bool looks = dry_run || what == "status";
   if (const int code = looks ? FindDirectoryLeader(context, &cluster)
-                             : FindLeaderOfLevel(context, &cluster);
+                             : FindDirectoryLeader(context, &cluster);
       code != kOk) {
     return code;
   }

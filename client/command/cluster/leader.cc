@@ -57,11 +57,6 @@ int LeaderMove(Context& context, uint64_t group, const std::string& to) {
 int LeaderPrefer(Context& context, const std::string& zone) {
   Survey cluster;
   if (const int code = FindDirectoryLeader(context, &cluster)) return code;
-  if (cluster.view.feature_level < kv::kZoneLevel) {
-    return context.Fail(
-        kNo, absl::StrCat("zones require feature level ", kv::kZoneLevel,
-                          ": upgrade all servers"));
-  }
   v1::SetLeaderZoneRequest request;
   request.set_zone(zone);
   if (const int code = MakeChange<v1::SetLeaderZoneResponse>(

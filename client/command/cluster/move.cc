@@ -18,25 +18,6 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// Why the cluster cannot move slots yet; "" when it can.
-std::string LacksFeature(const ClusterAnswers& answers) {
-  if (answers.map->feature_level() > 0) return "";
-  std::vector<std::string> old;
-  for (const ServerAnswer& answer : answers.servers) {
-    if (!answer.status.ok()) {
-      old.push_back(answer.address + " is unreachable");
-    } else if (answer.response.feature_level() == 0) {
-      old.push_back(absl::StrCat(answer.address, " runs version ",
-                                 answer.response.version(),
-                                 " and needs an upgrade"));
-    }
-  }
-  return absl::StrCat(
-      "moving slots requires feature level 1: ",
-      old.empty() ? "the cluster is about to enable it; retry in a few seconds"
-                  : absl::StrJoin(old, ", "));
-}
-
 enum class Ending { kOpen, kMoved, kAborted };
 
 struct Followed {
@@ -232,9 +213,6 @@ int MoveSlots(Context& context, const std::string& slots,
   if (cluster.view.FindGroup(to) == nullptr) {
     return context.Fail(kUsage, absl::StrCat("no such group: ", to));
   }
-  if (const std::string why = LacksFeature(cluster.answers); !why.empty()) {
-    return context.Fail(kNo, why);
-  }
   v1::MoveSlotsRequest request;
   request.mutable_slots()->Add(wanted->begin(), wanted->end());
   request.set_group(to);
@@ -332,16 +310,6 @@ int ForceCancelMove(Context& context, const std::string& move) {
   }
   Survey cluster;
   if (const int code = FindDirectoryLeader(context, &cluster)) return code;
-  // An older server would ignore the field and report success.
-  for (const ServerView& server : cluster.view.servers) {
-    if (server.address != cluster.leader ||
-        server.feature_level >= kv::kPlanLevel) {
-      continue;
-    }
-    return context.Fail(
-        kNo, absl::StrCat("the leader of group 0, ", server.address,
-                          ", does not support --force; upgrade it first"));
-  }
   v1::CancelMoveRequest request;
   request.set_move(id);
   request.set_force(true);

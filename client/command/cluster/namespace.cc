@@ -26,25 +26,6 @@ struct NamespaceArguments {
 
 using admin::NamespaceView;
 
-// An old leader does not know the calls, so it cannot name the old servers.
-int FindNamespaceLeader(Context& context, Survey* cluster) {
-  if (const int code = FindDirectoryLeader(context, cluster)) return code;
-  if (cluster->view.feature_level >= kv::kNamespaceLevel) return kOk;
-  std::vector<std::string> old;
-  for (const ServerView& server : cluster->view.servers) {
-    if (server.reachable && server.membership != "left" &&
-        server.feature_level < kv::kNamespaceLevel) {
-      old.push_back(server.address);
-    }
-  }
-  return context.Fail(
-      kNo,
-      absl::StrCat("namespaces require feature level ", kv::kNamespaceLevel,
-                   ": upgrade ",
-                   old.empty() ? "all servers, and start those that are down"
-                               : absl::StrJoin(old, ", ")));
-}
-
 // Returns when the servers apply the change.
 template <typename Response>
 int ChangeNamespaces(Context& context, Survey* cluster, const std::string& what,
@@ -144,7 +125,7 @@ std::vector<std::string> TokensWithin(const v1::ListTokensResponse& tokens,
 
 int NamespaceAdd(Context& context, const NamespaceArguments& arguments) {
   Survey cluster;
-  if (const int code = FindNamespaceLeader(context, &cluster)) return code;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   v1::AddNamespaceRequest request;
   *request.mutable_settings() = arguments.given.settings();
   const bool existed =
@@ -164,7 +145,7 @@ int NamespaceSet(Context& context, const NamespaceArguments& arguments) {
                         "--help`");
   }
   Survey cluster;
-  if (const int code = FindNamespaceLeader(context, &cluster)) return code;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   if (const int code = ChangeNamespaces<v1::ChangeNamespaceResponse>(
           context, &cluster, "cannot change the namespace", arguments.given)) {
     return code;
@@ -175,7 +156,7 @@ int NamespaceSet(Context& context, const NamespaceArguments& arguments) {
 int NamespaceRemove(Context& context, const std::string& name) {
   constexpr char kWhat[] = "cannot remove the namespace";
   Survey cluster;
-  if (const int code = FindNamespaceLeader(context, &cluster)) return code;
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   const std::string prefix = LookUpNamespace(cluster.answers, name)
                                  .value_or(NamespaceView())
                                  .settings.prefix();

@@ -88,8 +88,6 @@ absl::string_view Encoder::Header() const {
 absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
                              std::string* out) const {
   const absl::string_view value = item.value;
-  kv::Options lost = kv::PutOptions(item);  // in CSV
-  lost.Clear(kv::Option::kTtl);             // callers only warn of that
   if (format == Format::kJsonLines) {
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
     out->append(R"({"key":)");
@@ -102,10 +100,10 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
     return absl::InvalidArgumentError(
         absl::StrCat("key ", Excerpt(key), " has more than ", kv::kMaxKeyBytes,
                      " bytes, which CSV cannot express; use --format jsonl"));
-  } else if (lost.mask() != 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("key ", Excerpt(key), " holds ", lost.newest().phrase,
-                     ", which CSV cannot express; use --format jsonl"));
+  } else if (item.type == kv::ValueType::kHash) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "key ", Excerpt(key),
+        " holds a hash, which CSV cannot express; use --format jsonl"));
   } else if (base64) {
     absl::StrAppend(out, "\"", absl::Base64Escape(key), "\",\"",
                     absl::Base64Escape(value), "\"\r\n");

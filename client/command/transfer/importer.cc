@@ -40,8 +40,6 @@ struct InputCounts {
   uint64_t valid = 0;
   uint64_t filtered = 0;  // without the prefix
   uint64_t bad = 0;
-  kv::Options options;    // of the put that needs the highest feature level
-  bool extended = false;  // it has collections or long keys
   transfer::Omissions omitted;
 
   bool operator==(const InputCounts&) const = default;
@@ -138,10 +136,6 @@ class Importer {
   absl::Status OpenFile();
   absl::Status OpenCluster();
   absl::Status CheckAndWrite();
-  // Why the cluster lacks the level, such as "feature level 5: upgrade A", or
-  // "".
-  std::string MissingLevel(uint32_t level) const;
-  absl::Status CheckLevel();
   // Reads the input up to its end or to the first failure. Without a writer
   // it only checks.
   absl::Status Pass(transfer::BulkWriter* writer);
@@ -190,8 +184,6 @@ class Importer {
   bool is_etcd_ = false;
   bool has_lines_ = false;
   size_t notes_shown_ = 0;
-  uint32_t checked_level_ = 0;
-  ClusterAnswers cluster_;
   std::string prefix_;  // that the database or the namespace adds to each key
   std::map<std::string, NamespaceTtls> ttls_;  // by the prefix in our keys
   std::ifstream file_;
@@ -284,9 +276,9 @@ absl::Status Importer::OpenCluster() {
                       .rate = static_cast<uint64_t>(arguments_.rate),
                       .timeout_ms = static_cast<int>(absl::ToInt64Milliseconds(
                           context_.Timeout(kTransferTimeout)))});
-  cluster_ = (*servers)->Ask(kPerServer, {});
-  if (!cluster_.map) return absl::OkStatus();  // the writes report why
-  for (const v1::Namespace& space : cluster_.map->namespaces()) {
+  const ClusterAnswers cluster = (*servers)->Ask(kPerServer, {});
+  if (!cluster.map) return absl::OkStatus();  // the writes report why
+  for (const v1::Namespace& space : cluster.map->namespaces()) {
     const uint64_t default_ms =
         space.ttl_ms() > 0 ? space.ttl_ms() : space.max_ttl_ms();
     const bool reached = in_namespace()
@@ -324,41 +316,11 @@ absl::Status Importer::Open() {
                               : FileError("create", arguments_.skip_bad);
 }
 
-// Only if a server is known to be too old. Otherwise the cluster is about to
-// reach the level, or the writes report what is wrong.
-std::string Importer::MissingLevel(uint32_t level) const {
-  if (cluster_.map && cluster_.map->feature_level() >= level) return "";
-  std::vector<std::string> old;
-  for (const ServerAnswer& server : cluster_.servers) {
-    if (server.status.ok() && server.response.feature_level() < level) {
-      old.push_back(server.address);
-    }
-  }
-  if (old.empty()) return "";
-  return absl::StrCat("feature level ", level, ": upgrade ",
-                      absl::StrJoin(old, ", "));
-}
-
-absl::Status Importer::CheckLevel() {
-  const uint32_t level =
-      read_.extended ? kv::kCollectionLevel : read_.options.level();
-  if (level <= checked_level_) return absl::OkStatus();
-  checked_level_ = level;
-  const std::string missing = MissingLevel(level);
-  if (missing.empty()) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      absl::StrCat("the input has keys with ",
-                   read_.extended ? "collections or long names"
-                                  : read_.options.newest().phrase,
-                   ", which need ", missing));
-}
-
 absl::Status Importer::CheckAndWrite() {
   if (!writer_) return Pass(nullptr);
   const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
   if (start == std::streampos(-1)) return Pass(&*writer_);
   absl::Status status = Pass(nullptr);
-  if (status.ok()) status = CheckLevel();
   if (!status.ok()) return status;
   checked_ = std::exchange(read_, {});
   if (!redis_) {
@@ -394,7 +356,6 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
     const absl::StatusOr<bool> valid = Classify(&record, source->text());
     if (!valid.ok()) return valid.status();
     if (*valid && writer != nullptr) {
-      if (absl::Status status = CheckLevel(); !status.ok()) return status;
       record.key.insert(0, kv739::redis::PrefixOf(database_));
       // The writer reports its own failure.
       if (!writer->Add(std::exchange(record, {}))) return absl::OkStatus();
@@ -473,22 +434,10 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
   }
   if (record->offset == 0) ++read_.valid;
   record->long_key = prefix_.size() + record->key.size() > kv::kMaxKeyBytes;
-  read_.extended |= kv::IsCollection(record->type) || record->long_key;
-  const kv::Options options = kv::PutOptions(*record);
-  if (options.level() > read_.options.level()) read_.options = options;
   return true;
 }
 
 std::string Importer::TargetProblem(const transfer::Record& record) {
-  if (record.type == kv::ValueType::kStream &&
-      absl::c_any_of(record.elements, kv::IsStateElement)) {
-    const std::string missing = MissingLevel(kv::kQueueLevel);
-    if (!missing.empty()) return "consumer groups need " + missing;
-  }
-  if (MayLeaveOut(record)) {
-    const std::string missing = MissingLevel(kv::kCollectionLevel);
-    if (!missing.empty()) return "this type needs " + missing;
-  }
   const size_t limit = record.long_key || kv::IsCollection(record.type)
                            ? kv739::redis::MaxStoredBytes(prefix_ + record.key)
                            : kv::kMaxKeyBytes;

@@ -54,22 +54,5 @@ TEST_F(GroupTest, AGroupWithoutALeaderIsNotShownAsServing) {
   EXPECT_EQ(groups[1].at("leader"), nullptr);
 }
 
-TEST_F(GroupTest, WithoutTheLevelItSaysWhatIsMissing) {
-  kv::ClusterMap map = cluster_.map();
-  map.feature_level = 0;
-  cluster_.SetMap(map);
-  for (const std::vector<std::string>& words :
-       std::vector<std::vector<std::string>>{{"group", "add"},
-                                             {"group", "remove", "1"},
-                                             {"rebalance", "pause"}}) {
-    const Ran ran = Kv739(words);
-    EXPECT_EQ(ran.exit, kNo);
-    EXPECT_THAT(ran.err, HasSubstr("feature level"));
-  }
-  EXPECT_EQ(Kv739({"rebalance", "status"}).exit, kOk);
-  EXPECT_EQ(Kv739({"rebalance", "now"}).exit, kUsage);
-  EXPECT_EQ(Kv739({"group", "remove"}).exit, kUsage);
-}
-
 }  // namespace
 }  // namespace kv739::command

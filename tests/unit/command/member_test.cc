@@ -229,23 +229,11 @@ TEST_F(MemberTest, RemoveAsksTheLeaderAndTellsItsWords) {
 
 TEST_F(MemberTest, RebalanceReportsWhetherItResumed) {
   Start({kUp, kUp, kUp});
-  cluster_->map()->set_feature_level(1);
   EXPECT_THAT(Kv739({"rebalance"}).err, HasSubstr("balancing is already on"));
   EXPECT_EQ(Json({"rebalance", "pause"}, kOk)["resumed"], false);
   EXPECT_THAT(Kv739({"rebalance"}).err, HasSubstr("balancing has resumed"));
   EXPECT_EQ(Json({"rebalance", "pause"}, kOk)["state"], "paused");
   EXPECT_EQ(Json({"rebalance"}, kOk)["resumed"], true);
-}
-
-TEST_F(MemberTest, ANamespaceBelowItsLevelNamesTheOldServers) {
-  Start({kUp, kUp, kUp});
-  cluster_->map()->set_feature_level(7);
-  cluster_->status(0)->set_feature_level(7);
-  cluster_->status(1)->set_feature_level(8);
-  cluster_->status(2)->set_feature_level(8);
-  const Ran ran = Kv739({"namespace", "add", "a", "--prefix", "a/"});
-  EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("feature level 8: upgrade " + At(0) + "\n"));
 }
 
 TEST_F(MemberTest, NamespacesAreListedWithoutTheirUsage) {
@@ -269,7 +257,6 @@ TEST_F(MemberTest, NamespacesAreListedWithoutTheirUsage) {
 
 TEST_F(MemberTest, AChangeFollowsTheRedirectToTheLeader) {
   Start({kUp, kUp, kUp});
-  cluster_->map()->set_feature_level(1);
   cluster_->status(0)->mutable_replicas(0)->set_role(v1::FOLLOWER);
   cluster_->status(1)->mutable_replicas(0)->set_role(v1::LEADER);
   EXPECT_EQ(Kv739({"rebalance", "pause"}).exit, kOk);
@@ -278,7 +265,6 @@ TEST_F(MemberTest, AChangeFollowsTheRedirectToTheLeader) {
 
 TEST_F(MemberTest, AChangeThatMayHaveBeenRecordedHasAnUnknownOutcome) {
   Start({kUp, kUp, kUp});
-  cluster_->map()->set_feature_level(1);
   const Ran ran = Kv739({"group", "remove", "0", "--timeout", "50"});
   EXPECT_EQ(ran.exit, kUnknown);
   EXPECT_THAT(ran.err, HasSubstr("may still take effect"));

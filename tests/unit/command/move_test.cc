@@ -73,9 +73,9 @@ TEST(MoveViewTest, SaysHowFastAMoveIsAndWhyItIsNot) {
 
 class MoveTest : public ::testing::Test {
  protected:
-  explicit MoveTest(uint32_t level = 1) {
+  MoveTest() {
     kv::ClusterMap map = cluster_.map();
-    map.feature_level = level;
+    map.feature_level = kv::kFeatureLevel;
     cluster_.SetMap(std::move(map));
   }
   Ran Kv739(std::vector<std::string> words) {
@@ -162,18 +162,6 @@ TEST_F(MoveTest, RefusesWhatThereIsNot) {
   EXPECT_EQ(Kv739({"move", "cancel", "all", "--force"}).exit, kUsage);
   EXPECT_EQ(Kv739({"move", "5", "1", "--force"}).exit, kUsage);
   EXPECT_EQ(cluster_.map().moves_started, 0u);
-}
-
-class OldMoveTest : public MoveTest {
- protected:
-  OldMoveTest() : MoveTest(0) {}
-};
-
-TEST_F(OldMoveTest, ServersThatCannotAreNamed) {
-  const Ran ran = Kv739({"move", "0-9", "1"});
-  EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("requires feature level 1: "));
-  EXPECT_THAT(ran.err, HasSubstr(cluster_.address(3) + " runs version "));
 }
 
 // Group 0 is led by the first server, group 1 by the sixth.
@@ -308,13 +296,6 @@ TEST_F(OutageTest, ASourceThatMissedTheAbortStillServesNothing) {
   EXPECT_EQ(BuildView(answers, {}).UnservedSlots(), 2u);
   answers.map->mutable_slots(0)->set_group(1);  // it has succeeded instead
   EXPECT_EQ(BuildView(answers, {}).UnservedSlots(), 0u);
-}
-
-TEST_F(OutageTest, AnOlderLeaderIsNotAskedToForce) {
-  Start(3);
-  const Ran ran = Kv739({"move", "cancel", "12", "--force"});
-  EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("does not support --force"));
 }
 
 TEST_F(OutageTest, AMembershipChangeNamesWhatItWaitsFor) {

@@ -69,13 +69,6 @@ TEST_F(TransferVerbTest, AFileIsCheckedBeforeTheFirstWrite) {
   EXPECT_EQ(cluster_.operations(), 0u);
 }
 
-TEST_F(TransferVerbTest, APrefixIsDeletedWithoutTransactionsInOldServers) {
-  ASSERT_EQ(ImportFile("key,value\na1,1\na2,2\nb,3\n").exit, kOk);
-  EXPECT_EQ(RunCommand(Line({"del", "--prefix", "a", "-y", "--json"})).out,
-            "{\"complete\":true,\"deleted\":2,\"unknown\":0}\n");
-  EXPECT_EQ(RunCommand(Line({"scan", "-k"})).out, "b\n");
-}
-
 TEST_F(TransferVerbTest, APipeIsImportedUpToItsFirstBadLine) {
   const Ran ran = ImportPipe(kBadThirdLine);
   EXPECT_EQ(ran.exit, kUsage);
@@ -171,19 +164,6 @@ TEST_F(TransferVerbTest, AnUnknownWriteIsNotCountedAndNotOvertaken) {
   EXPECT_EQ(ran.exit, kUnknown);
   EXPECT_THAT(ran.err,
               HasSubstr("0 keys written, 1 with an unknown outcome\n"));
-}
-
-TEST_F(TransferVerbTest, AnOldClusterIsNamedBeforeAKeyWithATimeToLive) {
-  const std::string text = R"({"key":"a","value":"1"}
-{"key":"b","value":"2","ttl_ms":1000})";
-  const Ran file = ImportFile(text);
-  EXPECT_EQ(file.exit, kNo);
-  EXPECT_THAT(file.err, HasSubstr("need feature level 5: upgrade "));
-  EXPECT_EQ(cluster_.operations(), 0u);
-  EXPECT_THAT(ImportPipe(text).err,
-              HasSubstr("need feature level 5: upgrade "));
-  EXPECT_EQ(cluster_.value("a"), "1");
-  EXPECT_EQ(cluster_.writes("b"), 0);
 }
 
 TEST_F(TransferVerbTest, OptionsOfOtherInputsAreRejected) {

@@ -107,30 +107,5 @@ TEST(KeyWalk, DeletesLargeValuesInSmallerTransactions) {
   EXPECT_EQ(walk.keys(), 40U);
 }
 
-TEST(KeyWalk, DeletesKeyByKeyInAClusterWithoutTransactions) {
-  const Result unsupported = Failure(Code::kUnsupported, "");
-  KeyWalk walk(KeyWalk::Kind::kDelete, ScanPageRequest({}));
-  ASSERT_TRUE(walk.Add(PageOfKeys(2)));
-  ASSERT_TRUE(walk.Add(unsupported));
-  EXPECT_FALSE(walk.Add(unsupported));
-  for (const std::string key : {"1000", "1001"}) {
-    EXPECT_EQ(walk.Next().action, Action::kDelete);
-    EXPECT_EQ(walk.Next().key, key);
-    Result result;
-    result.found = key == "1001";
-    ASSERT_TRUE(walk.Add(result));
-  }
-  EXPECT_TRUE(walk.done());
-  EXPECT_EQ(walk.keys(), 1U);
-}
-
-TEST(KeyWalk, DeletesSingleKeysWhileAServerThatIsDownKeepsTheLevelLow) {
-  KeyWalk walk(KeyWalk::Kind::kDelete, ScanPageRequest({}));
-  ASSERT_TRUE(walk.Add(PageOfKeys(2)));
-  EXPECT_FALSE(walk.Add(Failure(Code::kTimeout, "no leader")));
-  ASSERT_TRUE(walk.Add(Failure(Code::kTimeout, "", Subcode::kNeedsLevel)));
-  EXPECT_EQ(walk.Next().action, Action::kDelete);
-}
-
 }  // namespace
 }  // namespace kv739::kv
