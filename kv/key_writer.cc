@@ -123,7 +123,7 @@ Version KeyWriter::TakeVersions(Version stamp, uint64_t count) {
 void KeyWriter::SetLastVersion(Version first, Version last, bool stamped) {
   // A term's first entry has no command, so the applied term is the current
   // one.
-  if (meta_.applied.term != feed_.gaps().term && level_ >= kBudgetLevel)
+  if (meta_.applied.term != feed_.gaps().term && level_ >= kGroupLevel)
       [[unlikely]] {
     // The serials of a move ignore the date, so the jump may be still to come.
     if (KV739_PLANTED(B1_move_hides_the_gap)) stamped = true;

@@ -138,7 +138,7 @@ class KeyWriter {
   }
   // Whether every write that reads its key removes the old index record.
   bool RemovesOldExpiries() const {
-    return clock_.has_expiries && level_ >= kBudgetLevel;
+    return clock_.has_expiries && level_ >= kGroupLevel;
   }
   // Whether the events of a put or delete depend on the key's old value.
   bool EventNeedsOldValue(absl::string_view key, bool deletes) const {

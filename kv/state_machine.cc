@@ -370,7 +370,7 @@ class StateMachineImpl : public StateMachine {
       keys_.SetClock(command.now, index);
     }
     if (command.op == Op::kControl) return ApplyControl(command, entry, result);
-    sessions_->set_drops_answers(keys_.level() >= kBudgetLevel);
+    sessions_->set_drops_answers(keys_.level() >= kGroupLevel);
     if (command.op == Op::kOpenSession) {
       result->session =
           sessions_->Open(index, command.caller.value_or(SessionCaller()).id,

@@ -36,49 +36,11 @@ Slot HashSlotOf(absl::string_view key);
 Slot TagSlotOf(absl::string_view key);
 
 // What this program knows, see ClusterMap::feature_level.
-//   0  the first release
-//   1  slots move between groups
-//   2  the cluster has a generation, and sessions have owners
-//   3  a removal of servers is one plan; servers report the size of their disks
-//      and how long they have waited
-//   4  requests and log commands in the general form of kv/request/
-//   5  time to live, transactions and watch
-//   6  backup, restore, and recovery from a lost majority
-//   7  zones; a single server can change its address
-//   8  ranges in key order, namespaces, and session reads
-//   9  hashes, and writes that keep or renew a time to live
-//  10  queues for locks; the expiry index is swept; full session tables drop
-//      old answers first; the map knows which groups never had a slot; servers
-//      connect only to neighbors; reads across groups start with a peek
-//  11  collections, long keys, reservations, and waiting for a collection
-//  12  Redis batches run at the leader, and their commits carry receipts
-//  13  reports have a server's credit of disk space; a part of a transaction
-//      says whether it adds data; blind deletes; consumer groups, held members
-//      of sorted sets, sharded channels, and transactions in pieces
-//  14  the map says whether voters are spread over hosts; replicas join hashes
-//      as they apply a write; a transaction may repeat a write of one key; the
-//      map has a group size; SCRIPT KILL reaches all servers
 //  15  a cluster opens without its absent servers
 inline constexpr uint32_t kFeatureLevel = 15;
 // The previous release, which is the oldest that works beside this one.
 inline constexpr uint32_t kOldestLevel = 14;
 inline constexpr char kOldestRelease[] = "0.6.0";
-inline constexpr uint32_t kGenerationLevel = 2;
-inline constexpr uint32_t kPlanLevel = 3;
-inline constexpr uint32_t kRequestLevel = 4;
-inline constexpr uint32_t kDataModelLevel = 5;
-inline constexpr uint32_t kBackupLevel = 6;
-inline constexpr uint32_t kZoneLevel = 7;
-inline constexpr uint32_t kNamespaceLevel = 8;
-inline constexpr uint32_t kValueTypeLevel = 9;
-inline constexpr uint32_t kBudgetLevel = 10;
-inline constexpr uint32_t kNeighborLevel = 10;
-inline constexpr uint32_t kPeekLevel = 10;
-inline constexpr uint32_t kCollectionLevel = 11;
-inline constexpr uint32_t kRedisBatchLevel = 12;
-inline constexpr uint32_t kLedgerLevel = 13;
-inline constexpr uint32_t kQueueLevel = 13;
-inline constexpr uint32_t kHostLevel = 14;
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

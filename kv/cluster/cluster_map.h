@@ -75,7 +75,7 @@ struct GroupInfo {
   // Becomes the target when draining groups have freed these servers; sorted.
   // Empty unless a removal of servers is waiting for that.
   std::vector<raft::NodeId> planned = {};
-  // No slot was ever given or sent to it. Known from feature level 10 on.
+  // No slot was ever given or sent to it.
   bool unused = false;
   bool MayHaveHadSlots() const {
     return !unused && state != GroupState::kForming;
@@ -135,7 +135,7 @@ struct Candidate {
 struct ClusterMap {
   uint64_t cluster_id = 0;
   // Random, so that a cluster that is created again at the same addresses
-  // differs from the earlier one. 0 below feature level 2.
+  // differs from the earlier one. 0 until the cluster has opened.
   uint64_t generation = 0;
   uint64_t epoch = 0;
   // The groups on one set of servers, 1..kMaxGroupsPerFive. No node may have

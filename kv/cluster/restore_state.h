@@ -16,7 +16,6 @@
 namespace kv739::kv {
 
 inline constexpr size_t kMaxRestoreSourceBytes = 1024;
-inline constexpr uint32_t kStandbyLevel = 14;
 // The Standby::delay that makes the next step write all keys.
 inline constexpr char kKeysMismatch[] = "checksum mismatch";
 

@@ -15,6 +15,7 @@
 #include "kv/directory/recovery_change.h"
 #include "kv/directory/small_group.h"
 #include "kv/format/records.h"
+#include "kv/upgrade/old_rules.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -80,10 +81,6 @@ class Applier {
   absl::Status operator()(const SetToken& change);
   absl::Status operator()(const RemoveToken& change);
   absl::Status operator()(const ChangeRestore& change) {
-    if (map_.feature_level < kBackupLevel) {
-      return absl::FailedPreconditionError(
-          absl::StrCat("a restore needs feature level ", kBackupLevel));
-    }
     if (map_.restore.standby.follows() || map_.restore.standby.demoted) {
       return absl::FailedPreconditionError(
           "the cluster is a standby or demoted; see `kv739 standby --help`");
@@ -91,9 +88,6 @@ class Applier {
     return ApplyRestoreChange(change, &map_.restore);
   }
   absl::Status operator()(const ChangeStandby& change) {
-    if (map_.feature_level < kStandbyLevel) {
-      return absl::FailedPreconditionError("the feature level is too low");
-    }
     return ApplyStandbyChange(change, &map_.restore, &map_.namespaces);
   }
   absl::Status operator()(const ChangeRecovery& change) {
@@ -170,7 +164,6 @@ class Applier {
   raft::NodeId Overbooked() const;
   void Undrain(GroupInfo* group);
   absl::Status CheckSlots(const StartMove& change);
-  absl::Status CheckLevel(absl::string_view what) const;
   absl::Status Form(const FormGroup& change, size_t count);
   absl::Status Drain(raft::GroupId id);
   // Or may have them when an open move has ended.
@@ -391,11 +384,6 @@ absl::Status Applier::SetNodeStates(const RemoveNodes& change, bool* changed) {
 }
 
 absl::Status Applier::operator()(const RemoveNodes& change) {
-  if (map_.feature_level < kPlanLevel) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("a removal plan requires feature level ", kPlanLevel,
-                     ": upgrade all servers"));
-  }
   bool changed = false;
   absl::Status status = SetNodeStates(change, &changed);
   if (!status.ok() || !changed) return status;
@@ -584,7 +572,7 @@ absl::Status Applier::CheckPlace(raft::NodeId id, const GroupInfo& group) {
         name));
   }
   // It may have this place through RemoveNodes::overlap.
-  if (map_.feature_level >= kPlanLevel && Has(group.target, id)) {
+  if (RulesOf(map_).keeps_extra_places && Has(group.target, id)) {
     return absl::OkStatus();
   }
   if (!places_) places_ = map_.Places();
@@ -638,35 +626,12 @@ absl::Status Applier::operator()(const RaiseLevel& change) {
     return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
                                            change.epoch, " is out of date"));
   }
-  if (map_.feature_level < kGenerationLevel && change.level >= kBackupLevel) {
-    map_.restore.awaited = change.await_restore;
-  }
-  // Only a new cluster takes this step; see Replica::RaiseLevel().
-  if (map_.feature_level < kGenerationLevel && change.level >= kHostLevel) {
-    map_.spread_over_hosts = true;
-  }
-  if (map_.feature_level < kGenerationLevel) {
-    map_.has_unseen_servers =
-        change.some_absent && !KV739_PLANTED(M12_opening_hides_late_servers);
-  }
+  ApplyFirstRaise(change, &map_);
   map_.feature_level = change.level;
-  if (change.level >= kGenerationLevel && map_.generation == 0) {
-    map_.generation = change.generation;
-  }
   return absl::OkStatus();
 }
 
-absl::Status Applier::CheckLevel(absl::string_view what) const {
-  if (map_.feature_level >= 1) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      absl::StrCat(what,
-                   " requires a higher feature level: upgrade all servers (see "
-                   "docs/operating/upgrading.md)"));
-}
-
 absl::Status Applier::CheckSlots(const StartMove& change) {
-  absl::Status known = CheckLevel("moving slots");
-  if (!known.ok()) return known;
   const GroupInfo* to = Group(change.to);
   if (to == nullptr) return NoSuchGroup(change.to);
   if (to->state != GroupState::kServing) {
@@ -756,8 +721,6 @@ absl::Status Applier::operator()(const MoveEnded& change) {
 }
 
 absl::Status Applier::operator()(const FormGroup& change) {
-  absl::Status status = CheckLevel("adding groups");
-  if (!status.ok()) return status;
   if (const GroupInfo* same = Group(change.id);
       same != nullptr && same->target == change.target) {
     return absl::OkStatus();  // asked for again
@@ -788,8 +751,7 @@ absl::Status Applier::operator()(const FormGroup& change) {
 }
 
 absl::Status Applier::operator()(const AddSiblings& /*change*/) {
-  absl::Status status = CheckLevel("adding groups");
-  if (!status.ok() || map_.groups_per_five != 1) return status;
+  if (map_.groups_per_five != 1) return absl::OkStatus();
   map_.groups_per_five = map_.group_size;
   const std::vector<GroupInfo> groups = map_.groups;
   for (const GroupInfo& group : groups) {
@@ -799,8 +761,9 @@ absl::Status Applier::operator()(const AddSiblings& /*change*/) {
                        " is changing; cannot add groups on the same servers "
                        "until the change is complete"));
     }
-    status = Form({map_.NextGroup(), group.target.front(), group.target},
-                  map_.group_size - 1);
+    absl::Status status =
+        Form({map_.NextGroup(), group.target.front(), group.target},
+             map_.group_size - 1);
     if (!status.ok()) return status;
   }
   return absl::OkStatus();
@@ -824,7 +787,7 @@ absl::Status Applier::Form(const FormGroup& change, size_t count) {
     GroupInfo group;
     group.id = change.id + i;
     group.state = GroupState::kForming;
-    group.unused = map_.feature_level >= kBudgetLevel;
+    group.unused = RulesOf(map_).marks_unused;
     absl::Status status = CheckTarget({group.id, {}, change.target}, group);
     if (!status.ok()) return status;
     group.target = change.target;
@@ -846,8 +809,6 @@ bool Applier::HasSlots(raft::GroupId group) const {
 }
 
 absl::Status Applier::Drain(raft::GroupId id) {
-  absl::Status status = CheckLevel("removing groups");
-  if (!status.ok()) return status;
   GroupInfo* group = Group(id);
   if (group == nullptr) return NoSuchGroup(id);
   if (group->state == GroupState::kDraining) return absl::OkStatus();
@@ -934,8 +895,6 @@ absl::Status Applier::operator()(const CloseGroup& change) {
 }
 
 absl::Status Applier::operator()(const SetBalancing& change) {
-  absl::Status status = CheckLevel("balancing slots");
-  if (!status.ok()) return status;
   if (change.if_held && map_.balancing != Balancing::kHeld) {
     return absl::OkStatus();
   }
@@ -944,8 +903,7 @@ absl::Status Applier::operator()(const SetBalancing& change) {
 }
 
 absl::Status Applier::operator()(const SetToken& change) {
-  absl::Status status = CheckLevel("using access tokens");
-  if (status.ok()) status = CheckToken(change.token);
+  absl::Status status = CheckToken(change.token);
   if (!status.ok()) return status;
   std::vector<AccessToken> tokens = map_.tokens;
   std::erase_if(tokens, [&](const AccessToken& token) {
@@ -1027,6 +985,9 @@ absl::StatusOr<ClusterMap> ApplyDirectoryChange(const ClusterMap* before,
   if (before->recovery.running() && WaitsForRecovery(change)) {
     return absl::FailedPreconditionError(
         "a recovery is in progress; finish it with `kv739 recover apply`");
+  }
+  if (LacksLevelFor(*before, change)) {
+    return absl::UnavailableError("the cluster has not opened yet");
   }
   Applier applier(*before);
   absl::Status status = std::visit(applier, change);

@@ -44,7 +44,6 @@
 namespace kv739::kv {
 
 inline constexpr raft::GroupId kDirectoryGroup{0};
-inline constexpr uint32_t kGroupSizeLevel = 14;
 inline constexpr size_t kSmallestGroup = 3;  // no change leaves fewer
 inline constexpr size_t kLargestGroup = 9;   // nor makes more
 inline constexpr size_t kMaxNodes = 1024;    // those that left included
@@ -91,7 +90,7 @@ struct RemoveNode {
 // `staying` active again. Each of `targets` names a group's final voters, which
 // become its target as they get free places. Does nothing when all these nodes
 // have their new state already.
-// Rejected: a feature level below kPlanLevel; an unknown node or group; one of
+// Rejected: an unknown node or group; one of
 // `staying` that has left; what DrainGroup rejects; a voter list that SetTarget
 // rejects for its form; a plan that the map has outdated (ABORTED): another
 // target than expected, a remaining group that would keep a leaving node, or a
@@ -135,10 +134,9 @@ struct GroupSettled {
 struct RaiseLevel {
   uint32_t level = 0;
   uint64_t epoch = 0;  // of that map; 0: of no matter which
-  // From level 2 on: becomes the cluster's, unless it has one.
+  // Becomes the cluster's, unless it has one.
   uint64_t generation = 0;
-  // From level 6 on, if the map has no generation yet: sets
-  // RestoreState::awaited.
+  // If the map has no generation yet: sets RestoreState::awaited.
   bool await_restore = false;
   // Some nodes are absent, and may lack the level. A map that does not show
   // that all have run gets ClusterMap::has_unseen_servers.
@@ -148,7 +146,7 @@ struct RaiseLevel {
 struct NoteAllHaveRun {};
 // Begins to move slots, in moves of at most kMaxSlotsOfMove, one after the
 // other in the order of the slots. Slots that `to` owns already are left out;
-// nothing when none remain. Refused: a feature level below 1; a group that is
+// nothing when none remain. Refused: a group that is
 // unknown, or not kServing; a slot that is in an open move (ABORTED); a slot
 // twice; more than kMaxMoves open ones.
 struct StartMove {
@@ -179,7 +177,7 @@ struct MoveEnded {
 // `instead` is a group that is still being formed, and so has never had a slot:
 // it is gone, and one group is formed in its place. Nothing when a group with
 // this id and target is there.
-// Refused: a feature level below 1; another id than the next one (ABORTED), or
+// Refused: another id than the next one (ABORTED), or
 // none left; a `target` that breaks a rule of SetTarget or lacks `seed`; an
 // `instead` that is not being formed (ABORTED), or has slots.
 struct FormGroup {
@@ -191,12 +189,12 @@ struct FormGroup {
 // Every group gets siblings, formed as by FormGroup, and
 // `groups_per_five` is `group_size` from then on: one for each server to lead.
 // Nothing when that is not 1 any more.
-// Refused: a feature level below 1; a group that is not serving, or changes its
+// Refused: a group that is not serving, or changes its
 // members; what FormGroup refuses.
 struct AddSiblings {};
 // The group is to go, or to stay after all (`undo`). It gets no more slots;
 // whoever balances gives away those that it has. Nothing when it is so already.
-// Refused: a feature level below 1; group 0; an unknown group; no other group
+// Refused: group 0; an unknown group; no other group
 // that could have the slots; undo with members that leave, or that are
 // planned for other groups.
 struct DrainGroup {
@@ -213,9 +211,8 @@ struct SetBalancing {
   bool if_held = false;  // nothing unless it is held now
 };
 
-// In the place of one of the same name, if there is one. Refused: a feature
-// level below 1; what CheckToken() refuses; more than kMaxTokens; a token that
-// another name has.
+// In the place of one of the same name, if there is one. Refused: what
+// CheckToken() refuses; more than kMaxTokens; a token that another name has.
 struct SetToken {
   AccessToken token;
 };
@@ -224,9 +221,7 @@ struct RemoveToken {
   std::string name;
 };
 
-// The next four are rejected below kZoneLevel.
-//
-// Also rejected: an unknown node, or one that has left.
+// Rejected: an unknown node, or one that has left.
 struct SetZone {
   raft::NodeId node;
   std::string zone;  // empty: none
@@ -236,7 +231,7 @@ struct SetLeaderZone {
 };
 // Two nodes trade their places in all targets. Each has too many places until
 // its former groups have released it.
-// Also rejected: a node that is unknown or not active; a group of either that
+// Rejected: a node that is unknown or not active; a group of either that
 // is changing or not serving; another map than that of `epoch` (ABORTED).
 struct ExchangeNodes {
   raft::NodeId first;
@@ -244,7 +239,7 @@ struct ExchangeNodes {
   uint64_t epoch = 0;
 };
 // Gives the only server of a cluster another address and other ports.
-// Also rejected: an unknown node; a cluster with another node that has not
+// Rejected: an unknown node; a cluster with another node that has not
 // left.
 struct SetAddress {
   raft::NodeId node;
@@ -253,25 +248,22 @@ struct SetAddress {
   uint16_t http_port = 0;
 };
 
-// Sets ClusterMap::spread_over_hosts. Rejected below kHostLevel.
+// Sets ClusterMap::spread_over_hosts.
 struct SpreadOverHosts {};
-// Changes no group. Rejected: a size other than 3 or 5; a new size below
-// kGroupSizeLevel.
+// Changes no group. Rejected: a size other than 3 or 5.
 struct SetGroupSize {
   uint32_t size = 0;
 };
 
-// The next four are rejected below kNamespaceLevel.
-//
 // Nothing if the namespace exists with these settings.
-// Also rejected: what CheckNamespace() rejects; a name that is taken; a prefix
+// Rejected: what CheckNamespace() rejects; a name that is taken; a prefix
 // that overlaps another; more than kMaxNamespaces.
 struct AddNamespace {
   NamespaceSettings settings;
   static auto Fields(auto& self) { return std::tie(self.settings); }
 };
 // Changes the settings that are given.
-// Also rejected: an unknown name (NOT_FOUND); what CheckNamespace() rejects.
+// Rejected: an unknown name (NOT_FOUND); what CheckNamespace() rejects.
 struct ChangeNamespace {
   std::string name;
   std::optional<bool> sorted = {};
@@ -331,7 +323,8 @@ absl::Status CheckNode(const NodeInfo& node);
 absl::Status CheckToken(const AccessToken& token);
 
 // The map after the change, with the epoch raised when anything differs.
-// `before` is null before Bootstrap; until then all else is UNAVAILABLE.
+// `before` is null before Bootstrap; until then all else is UNAVAILABLE, and so
+// is most while the cluster has not opened (kv/upgrade/old_rules.h).
 // FAILED_PRECONDITION, ABORTED, NOT_FOUND or INVALID_ARGUMENT with a sentence
 // for people when it is refused.
 absl::StatusOr<ClusterMap> ApplyDirectoryChange(const ClusterMap* before,

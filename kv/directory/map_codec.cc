@@ -40,6 +40,7 @@ constexpr uint8_t kHostMapFormat = 11;
 constexpr uint8_t kGroupSizeMapFormat = 12;
 constexpr uint8_t kStandbyMapFormat = 13;  // the standby, before the tokens
 constexpr uint8_t kUnseenMapFormat = 14;   // the flag, after the standby
+constexpr uint32_t kLevelOfGroupSizeFormat = 14;
 constexpr size_t kChecksumBytes = 8;
 
 // As runs of slots with one owner.
@@ -160,7 +161,7 @@ bool AnyPlanned(const ClusterMap& map) {
 // servers cannot read it, and they stop only for a level that they lack.
 uint32_t LevelToRead(const ClusterMap& map) {
   if (map.group_size == kDefaultGroupSize) return map.feature_level;
-  return std::max(map.feature_level, kGroupSizeLevel);
+  return std::max(map.feature_level, kLevelOfGroupSizeFormat);
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
@@ -243,24 +244,8 @@ absl::Status CheckLevel(uint32_t level) {
                    "; a newer version is needed"));
 }
 
-// What maps of the first release cannot say.
-bool NeedsLevel(const ClusterMap& map) {
-  return map.slot_function != SlotFunction::kHash || map.moves_started > 0 ||
-         !map.moves.empty() || map.next_group > 0 ||
-         map.balancing != Balancing::kOn || !map.tokens.empty() ||
-         std::any_of(map.groups.begin(), map.groups.end(),
-                     [](const GroupInfo& group) {
-                       return group.state != GroupState::kServing;
-                     }) ||
-         std::any_of(map.nodes.begin(), map.nodes.end(),
-                     [](const NodeInfo& node) { return node.set_free; });
-}
-
 absl::Status CheckMoves(const ClusterMap& map,
                         const absl::flat_hash_set<raft::GroupId>& groups) {
-  if (map.feature_level == 0 && NeedsLevel(map)) {
-    return Malformed("map: moves or states without their feature level");
-  }
   if (map.next_group > uint64_t{kMaxGroupId} + 1) {
     return Malformed("map: invalid next group id");
   }
@@ -364,27 +349,6 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (!status.ok()) return status;
   if (map.cluster_id == 0 || map.epoch == 0) {
     return Malformed("map: missing cluster id or epoch");
-  }
-  if (map.generation != 0 && map.feature_level < kGenerationLevel) {
-    return Malformed("map: a generation without its feature level");
-  }
-  if (map.feature_level < kPlanLevel && AnyPlanned(map)) {
-    return Malformed("map: planned voters without their feature level");
-  }
-  if (map.feature_level < kBackupLevel && map.restore != RestoreState()) {
-    return Malformed("map: a restore without its feature level");
-  }
-  if (map.feature_level < kStandbyLevel && map.restore.standby != Standby()) {
-    return Malformed("map: a standby without its feature level");
-  }
-  if (map.feature_level < kZoneLevel && AnyZone(map)) {
-    return Malformed("map: zones without their feature level");
-  }
-  if (map.feature_level < kNamespaceLevel && !map.namespaces.empty()) {
-    return Malformed("map: namespaces without their feature level");
-  }
-  if (map.feature_level < kHostLevel && map.spread_over_hosts) {
-    return Malformed("map: spreading over hosts without its feature level");
   }
   status = CheckZone(map.leader_zone);
   if (status.ok()) status = CheckNamespaces(map.namespaces);

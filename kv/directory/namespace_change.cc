@@ -8,13 +8,6 @@
 namespace kv739::kv {
 namespace {
 
-absl::Status CheckNamespaceLevel(const ClusterMap& map) {
-  if (map.feature_level >= kNamespaceLevel) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      absl::StrCat("namespaces require feature level ", kNamespaceLevel,
-                   ": upgrade all servers"));
-}
-
 absl::Status CheckNoConflict(const NamespaceSettings& added,
                              const Namespace& other) {
   if (other.name == added.name) {
@@ -35,8 +28,7 @@ absl::Status CheckNoConflict(const NamespaceSettings& added,
 
 absl::Status ApplyNamespaceChange(const AddNamespace& change, ClusterMap* map) {
   const NamespaceSettings& added = change.settings;
-  absl::Status status = CheckNamespaceLevel(*map);
-  status.Update(CheckNamespace(added));
+  absl::Status status = CheckNamespace(added);
   if (!status.ok()) return status;
   Namespaces& all = map->namespaces;
   for (const Namespace& other : all) {
@@ -59,8 +51,6 @@ absl::Status ApplyNamespaceChange(const AddNamespace& change, ClusterMap* map) {
 
 absl::Status ApplyNamespaceChange(const ChangeNamespace& change,
                                   ClusterMap* map) {
-  absl::Status status = CheckNamespaceLevel(*map);
-  if (!status.ok()) return status;
   const auto found =
       std::ranges::find(map->namespaces, change.name, &Namespace::name);
   if (found == map->namespaces.end()) {
@@ -82,14 +72,14 @@ absl::Status ApplyNamespaceChange(const RemoveNamespace& change,
   std::erase_if(map->namespaces, [&change](const Namespace& one) {
     return one.name == change.name;
   });
-  return CheckNamespaceLevel(*map);
+  return absl::OkStatus();
 }
 
 absl::Status ApplyNamespaceChange(const MarkNamespace& change,
                                   ClusterMap* map) {
   Namespace* const found = FindByPrefix(map->namespaces, change.prefix);
   if (found == nullptr || found->prefix != change.prefix) {
-    return CheckNamespaceLevel(*map);
+    return absl::OkStatus();
   }
   if (!found->IsFull(change.usage)) {
     found->full.reset();

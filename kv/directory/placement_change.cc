@@ -6,13 +6,6 @@
 namespace kv739::kv {
 namespace {
 
-absl::Status RequireLevel(const ClusterMap& map, absl::string_view what,
-                          uint32_t level = kZoneLevel) {
-  if (map.feature_level >= level) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      what, " requires feature level ", level, ": upgrade all servers"));
-}
-
 absl::StatusOr<NodeInfo*> FindPresentNode(ClusterMap* map, raft::NodeId id) {
   for (NodeInfo& node : map->nodes) {
     if (node.id == id && node.state != NodeState::kLeft) return &node;
@@ -21,15 +14,10 @@ absl::StatusOr<NodeInfo*> FindPresentNode(ClusterMap* map, raft::NodeId id) {
       "the cluster has no node ", absl::Hex(id.value(), absl::kZeroPad16)));
 }
 
-absl::Status CheckZoneAllowed(const ClusterMap& map, absl::string_view zone) {
-  const absl::Status level = RequireLevel(map, "using zones");
-  return level.ok() ? CheckZone(zone) : level;
-}
-
 }  // namespace
 
 absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map) {
-  absl::Status status = CheckZoneAllowed(*map, change.zone);
+  absl::Status status = CheckZone(change.zone);
   if (!status.ok()) return status;
   const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
   if (!node.ok()) return node.status();
@@ -39,15 +27,13 @@ absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map) {
 
 absl::Status ApplyPlacementChange(const SetLeaderZone& change,
                                   ClusterMap* map) {
-  absl::Status status = CheckZoneAllowed(*map, change.zone);
+  absl::Status status = CheckZone(change.zone);
   if (status.ok()) map->leader_zone = change.zone;
   return status;
 }
 
 absl::Status ApplyPlacementChange(const ExchangeNodes& change,
                                   ClusterMap* map) {
-  absl::Status status = RequireLevel(*map, "exchanging servers");
-  if (!status.ok()) return status;
   if (change.epoch != map->epoch) {
     return absl::AbortedError(absl::StrCat("the cluster map of epoch ",
                                            change.epoch, " is out of date"));
@@ -83,8 +69,6 @@ absl::Status ApplyPlacementChange(const ExchangeNodes& change,
 }
 
 absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map) {
-  absl::Status status = RequireLevel(*map, "changing an address");
-  if (!status.ok()) return status;
   const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
   if (!node.ok()) return node.status();
   for (const NodeInfo& other : map->nodes) {
@@ -101,19 +85,16 @@ absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map) {
 
 absl::Status ApplyPlacementChange(const SpreadOverHosts& /*change*/,
                                   ClusterMap* map) {
-  absl::Status status =
-      RequireLevel(*map, "spreading voters over hosts", kHostLevel);
-  if (status.ok()) map->spread_over_hosts = true;
-  return status;
+  map->spread_over_hosts = true;
+  return absl::OkStatus();
 }
 
 absl::Status ApplyPlacementChange(const SetGroupSize& change, ClusterMap* map) {
   if (!IsGroupSize(change.size)) {
     return absl::InvalidArgumentError("the group size must be 3 or 5");
   }
-  if (change.size == map->group_size) return absl::OkStatus();
   map->group_size = change.size;
-  return RequireLevel(*map, "changing the group size", kGroupSizeLevel);
+  return absl::OkStatus();
 }
 
 }  // namespace kv739::kv

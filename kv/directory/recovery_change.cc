@@ -239,7 +239,7 @@ absl::Status CheckRecoveryOrder(const RecoveryOrder& order) {
 absl::Status CheckRecoveryState(const ClusterMap& map) {
   const RecoveryState& state = map.recovery;
   if (state == RecoveryState()) return absl::OkStatus();
-  if (map.feature_level < kBackupLevel || !IsAscending(state.closed) ||
+  if (!IsAscending(state.closed) ||
       (!state.running() && !state.closed.empty()) ||
       state.earlier_generations.size() > kMaxEarlierGenerations ||
       !CheckRecoveryOrder(state.order).ok()) {
@@ -251,10 +251,6 @@ absl::Status CheckRecoveryState(const ClusterMap& map) {
 absl::Status ApplyRecoveryChange(const ChangeRecovery& change,
                                  ClusterMap* map) {
   using Stage = RecoveryState::Stage;
-  if (map->feature_level < kBackupLevel) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("a recovery needs feature level ", kBackupLevel));
-  }
   if (!IsAscending(change.slots) ||
       (!change.slots.empty() && change.slots.back() >= kSlotCount)) {
     return absl::InvalidArgumentError("malformed list of lost slots");

@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "kv/base/types.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/single_server.h"
 #include "kv/directory/directory.h"
+#include "kv/upgrade/old_rules.h"
 
 namespace kv739::kv {
 
@@ -16,7 +16,7 @@ namespace kv739::kv {
 // voters. `target` (sorted) is the new target of its only group.
 inline bool MayStaySmall(const ClusterMap& map,
                          const std::vector<raft::NodeId>& target) {
-  return map.feature_level >= kZoneLevel && map.groups.size() == 1 &&
+  return RulesOf(map).allows_small_group && map.groups.size() == 1 &&
          target.size() < kSmallestGroup &&
          absl::c_includes(target, map.groups.front().members) &&
          absl::c_any_of(target, [&map](raft::NodeId id) {

@@ -66,7 +66,7 @@ bool NamesAction(Op op) { return op == Op::kStep || op == Op::kTimedStep; }
 
 // Only a timed step has the time that a time to live starts from.
 bool IsTimedStep(Action action, const Options& options) {
-  return std::max(RowOf(action).level, options.level()) >= kDataModelLevel;
+  return RowOf(action).timed || options.timed();
 }
 
 size_t EncodedBytes(const Command& c) {

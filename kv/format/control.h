@@ -40,6 +40,10 @@ inline constexpr size_t kMaxExpiredKeys = 256;  // of one entry
 // Removes these index records, unless their keys have that expiry.
 struct SweepExpiries : Expire {};
 
+// The only group level: the expiry index is swept, skipped serials are stored,
+// and a full session table drops old answers first.
+inline constexpr uint32_t kGroupLevel = 10;
+
 // The group applies later entries by the rules of this feature level.
 struct RaiseGroupLevel {
   uint64_t level = 0;

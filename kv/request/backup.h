@@ -97,7 +97,6 @@ struct CutRound {
 };
 
 // For group 0, whose leader sends the rounds. Answers with all groups' cuts.
-// Invalid below kViewLevel.
 struct MakeCut {
   std::optional<ChecksumScope> checksum;
 
@@ -130,8 +129,7 @@ struct RestoreToken {
   static auto Fields(auto& self) { return std::tie(self.encoded); }
 };
 
-// For group 0. Answers with the namespaces, and with a rejection below
-// kNamespaceLevel. To older servers, this and the next one are invalid.
+// For group 0. Answers with the namespaces.
 struct ListNamespaces {
   static auto Fields(auto& /*self*/) { return std::tie(); }
 };
@@ -145,7 +143,7 @@ struct RestoreNamespace {
 
 // For group 0. A backup's id stands for a generation and a prefix. With `add`,
 // the cluster was restored from the first one. Otherwise the answer has a
-// rejection unless it was restored from any. Invalid below kBudgetLevel.
+// rejection unless it was restored from any.
 struct RestoredFrom {
   std::vector<uint64_t> backups;
   bool add = false;

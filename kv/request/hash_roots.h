@@ -8,9 +8,6 @@
 
 namespace kv739::kv {
 
-// From this feature level on, replicas join hashes as they apply a write.
-inline constexpr uint32_t kJoinLevel = 14;
-
 inline constexpr char kHashIsNoValue[] =
     "the key holds a hash that cannot be read as one value, because it has "
     "more than 1024000 bytes or its server is older than 0.5.0; read its "
@@ -18,8 +15,8 @@ inline constexpr char kHashIsNoValue[] =
 
 // For the result of a request without an extension, before its caller gets it.
 // A read fails with Code::kValueTooLarge. A transaction that writes has a root
-// only below kJoinLevel, and fails with Code::kUnknown. The old value of
-// another write becomes an empty hash, which no put accepts.
+// only in an answer of an earlier release, and fails with Code::kUnknown. The
+// old value of another write becomes an empty hash, which no put accepts.
 void HideHashRoots(bool of_read, Result* result);
 
 }  // namespace kv739::kv

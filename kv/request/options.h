@@ -50,16 +50,10 @@ class Options {
     if (!IsFlag(option)) numbers_[PlaceOf(option)] = 0;
   }
   bool operator==(const Options&) const = default;
-  // The feature level that they need, and the first one that needs it.
-  uint32_t level() const { return mask_ == 0 ? 0 : newest().level; }
-  OptionRow newest() const {
-    OptionRow row;
-    for (const Option option : kOptions) {
-      if (Has(option) && Describe(option).level > row.level) {
-        row = Describe(option);
-      }
-    }
-    return row;
+  bool timed() const {
+    return mask_ != 0 && std::ranges::any_of(kOptions, [this](Option option) {
+             return Has(option) && Describe(option).timed;
+           });
   }
 
   void AppendTo(std::string* out) const {

@@ -22,8 +22,6 @@
 namespace kv739::kv {
 namespace {
 
-constexpr char kNeedsLevel[] = " needs feature level ";
-
 template <typename... Parts>
 absl::Status InvalidRequest(const Parts&... parts) {
   return absl::InvalidArgumentError(absl::StrCat(parts...));
@@ -69,7 +67,6 @@ struct Body : RequestBody {
                    QueuePlace, AwaitedVersion, ViewHold>;
 
   Action action = Action::kTransaction;
-  std::optional<OptionMask> step_options;  // if known without decoding
   mutable std::once_flag decoded;
   mutable Content content;
 
@@ -101,32 +98,6 @@ const Body::Content* ContentOf(const Request& request) {
   return &body->content;
 }
 
-OptionMask MaskOfSteps(const Transaction& transaction) {
-  OptionMask mask = 0;
-  ForEachKeyOf(transaction, [&mask](absl::string_view, Role, const Step* step) {
-    if (step != nullptr) mask |= step->options.mask();
-  });
-  return mask;
-}
-
-// Which options any step has, without their numbers.
-Options OptionsOfSteps(const Request& request) {
-  if (request.action != Action::kTransaction || request.body == nullptr) {
-    return request.options;
-  }
-  OptionMask mask = 0;
-  if (const std::optional<OptionMask> known = BodyOf(request)->step_options) {
-    mask = *known;
-  } else if (const auto* transaction = request.As<Transaction>()) {
-    mask = MaskOfSteps(*transaction);
-  }
-  Options all;
-  for (const Option option : kOptions) {
-    if ((mask & MaskOf(option)) != 0) all.Set(option);
-  }
-  return all;
-}
-
 }  // namespace
 
 template <typename Content>
@@ -146,7 +117,6 @@ void Request::SetBody(const Transaction& transaction) {
   auto made = std::make_shared<Body>();
   AppendTransaction(transaction, &made->encoded);
   AppendReceipts(transaction, &made->encoded);
-  made->step_options = MaskOfSteps(transaction);
   body = std::move(made);
 }
 
@@ -159,23 +129,6 @@ void Request::SetPayload(absl::string_view bytes) {
   made->action = action;
   made->encoded = std::string(bytes);
   body = std::move(made);
-}
-
-uint32_t Request::level() const {
-  if (at_least) return kNamespaceLevel;
-  if (const auto* own = extension && IsWrite() ? As<Transaction>() : nullptr) {
-    const std::vector<Step>& steps = own->branches[kThen];
-    if (std::ranges::adjacent_find(steps, RepeatsWrite) != steps.end())
-      return kRepeatedWriteLevel;
-  }
-  if (IsOfPieces()) return kQueueLevel;
-  // An older server has nothing that an extended read could miss.
-  if (extension != nullptr && IsWrite()) {
-    return IsRedisBatch() || HasReceipts(*this) ? kRedisBatchLevel
-                                                : kCollectionLevel;
-  }
-  if (action != Action::kTransaction) return Step::level();
-  return std::max(Step::level(), OptionsOfSteps(*this).level());
 }
 
 absl::Span<const Label> AllLabels() {
@@ -375,18 +328,8 @@ std::string DescribeRejection(Code code,
 }
 
 std::string NeedsLevel(const Request& request) {
-  if (request.level() == kCollectionLevel) {
-    return absl::StrCat(
-        "a collection, a message, a long key or a transaction this large",
-        kNeedsLevel, kCollectionLevel);
-  }
-  const OptionRow option = OptionsOfSteps(request).newest();
-  const std::string with = option.level > request.row().level
-                               ? absl::StrCat(" with ", option.phrase)
-                               : "";
-  return absl::StrCat(request.IsConditional() ? "conditional " : "",
-                      request.at_least ? "session " : "", request.row().name,
-                      with, kNeedsLevel, request.level());
+  return absl::StrCat(request.row().name, " needs feature level ",
+                      request.level());
 }
 
 }  // namespace kv739::kv

@@ -74,17 +74,9 @@ struct Step {
   bool IsBlind() const { return options.Has(Option::kBlind); }
   // A blind delete still tells whether the key existed.
   bool IsSet() const { return IsBlind() && action == Action::kPut; }
-  // kBlind only saves work, so it is dropped if some server may not know it.
-  void DropBlindBelow(uint32_t cluster_level) {
-    if (cluster_level < (action == Action::kDelete ? kLedgerLevel : 1)) {
-      options.Clear(Option::kBlind);
-    }
-  }
+  bool IsTimed() const { return row().timed || options.timed(); }
   // The lowest feature level at which a cluster can execute it.
-  uint32_t level() const {
-    return std::max(IsConditional() ? row().conditional_level : row().level,
-                    options.level());
-  }
+  uint32_t level() const { return row().level; }
   bool operator==(const Step&) const = default;
 };
 
@@ -150,9 +142,6 @@ struct Request : Step {
   }
   void SetPayload(absl::string_view bytes);
   size_t bytes() const { return key.size() + payload().size(); }
-
-  // Includes the steps of a transaction.
-  uint32_t level() const;
 };
 // No replica reaches this version, so the leader answers.
 inline constexpr Version kLeaderVersion = UINT64_MAX;

@@ -20,8 +20,6 @@
 
 namespace kv739::kv {
 
-inline constexpr uint32_t kViewLevel = 14;
-
 // ---- options ----
 
 enum class Option : uint8_t {
@@ -46,8 +44,8 @@ struct OptionRow {
   enum class Type : uint8_t { kFlag, kUnsigned, kSigned };
   const char* name = nullptr;  // in gRPC, HTTP and messages
   Type type = Type::kFlag;
-  uint32_t level = 0;         // the feature level that it needs
-  const char* phrase = name;  // what messages call it
+  bool timed = false;                           // as in ActionRow
+  const char* phrase = name;                    // what messages call it
   const char* range = "an integer of 64 bits";  // in messages, after "must be"
   uint64_t smallest = 0;  // the bounds of an unsigned number
   uint64_t largest = UINT64_MAX;
@@ -71,22 +69,26 @@ constexpr OptionRow Describe(Option option) {
     case Option::kTtl:
       return {.name = "ttl_ms",
               .type = kUnsigned,
-              .level = kDataModelLevel,
+              .timed = true,
               .phrase = "a time to live",
               .range = "between 1 ms and 10 years",
               .smallest = 1,
               .largest = kMaxTtl};
     case Option::kPersist:
-      return {"persist", kFlag, kDataModelLevel};
+      return {.name = "persist", .timed = true};
     case Option::kHash:
-      return {"hash", kFlag, kValueTypeLevel, "a hash"};
+      return {.name = "hash", .timed = true};
     case Option::kKeepTtl:
-      return {"keep_ttl", kFlag, kValueTypeLevel};
+      return {.name = "keep_ttl", .timed = true};
     case Option::kRenewTtl:
-      return {"renew_ttl", kFlag, kValueTypeLevel};
+      return {.name = "renew_ttl", .timed = true};
     case Option::kView:
-      return {"view", kUnsigned, kViewLevel, "a view", "the token of a view",
-              1};
+      return {.name = "view",
+              .type = kUnsigned,
+              .timed = true,
+              .phrase = "a view",
+              .range = "the token of a view",
+              .smallest = 1};
   }
   return {};
 }
@@ -162,9 +164,9 @@ struct ActionRow {
   bool returns_new_value = false;   // instead of the old one
   bool needs_existing_key = false;  // does nothing to a missing one
   bool keeps_version = false;       // stores the value again, unchanged
-  // The feature levels that the action needs, without and with kIfVersion.
-  uint32_t level = 0;
-  uint32_t conditional_level = level;
+  // Its log entry has the group's clock. Decoding stored entries depends on it.
+  bool timed = false;
+  uint32_t level = kOldestLevel;  // the feature level that it needs
   // The name of a stale read, or of a write with kIfVersion.
   const char* variant_name = nullptr;
 };
@@ -188,7 +190,6 @@ constexpr ActionRow Describe(Action action) {
     case Action::kDelete:
       return {.name = "delete",
               .options = MaskOf(kIfVersion, kBlind),
-              .conditional_level = 1,
               .variant_name = "compare_and_delete"};
     case Action::kAppend:
       return {.name = "append",
@@ -218,8 +219,7 @@ constexpr ActionRow Describe(Action action) {
           .summary = "Add delta (default 1) to a counter, within min and max",
           .options = MaskOf(kDelta, kMin, kMax, kTtl, kRenewTtl),
           .needs_disk_space = true,
-          .returns_new_value = true,
-          .level = kRequestLevel};
+          .returns_new_value = true};
     case Action::kTouch:
       return {.name = "touch",
               .summary = "Set or remove the time to live, and keep the version",
@@ -227,68 +227,61 @@ constexpr ActionRow Describe(Action action) {
               .needs_one_of = MaskOf(kTtl, kPersist),
               .needs_existing_key = true,
               .keeps_version = true,
-              .level = kDataModelLevel,
+              .timed = true,
               .variant_name = "compare_and_touch"};
     case Action::kTransaction:
       return {.name = "transaction",
               .kind = ActionRow::Kind::kTransaction,
-              .level = kDataModelLevel};
+              .timed = true};
     case Action::kReadTransaction:
       return {.name = "read_transaction",
               .kind = ActionRow::Kind::kTransaction,
               .role = Role::kReader,
               .options = MaskOf(Option::kView),
-              .level = kDataModelLevel};
+              .timed = true};
     case Action::kWatch:
       return {.name = "watch",
               .kind = ActionRow::Kind::kWatch,
-              .role = Role::kReader,
-              .level = kDataModelLevel};
+              .role = Role::kReader};
     case Action::kControl:  // the value is a kv::Control
       return {.name = "control",
               .kind = kInternal,
               .role = Role::kNode,
               .takes_value = true,
-              .level = kDataModelLevel};
+              .timed = true};
     case Action::kDecide:  // the value is a kv::Decide
       return {.name = "decide",
               .kind = kInternal,
               .role = Role::kNode,
               .takes_value = true,
-              .level = kDataModelLevel};
+              .timed = true};
     case Action::kBackup:
       return {.name = "backup",
               .kind = ActionRow::Kind::kBackup,
-              .role = Role::kAdmin,
-              .level = kBackupLevel};
+              .role = Role::kAdmin};
     case Action::kRange:
       return {.name = "range",
               .kind = ActionRow::Kind::kRange,
               .role = Role::kReader,
               .options = MaskOf(Option::kView),
-              .level = kNamespaceLevel,
               .variant_name = "range_stale"};
     case Action::kQueue:
-      return {.name = "lock_queue",
-              .kind = ActionRow::Kind::kQueue,
-              .level = kBudgetLevel};
+      return {.name = "lock_queue", .kind = ActionRow::Kind::kQueue};
     case Action::kAwait:
       return {.name = "await",
               .kind = ActionRow::Kind::kAwait,
-              .role = Role::kReader,
-              .level = kCollectionLevel};
+              .role = Role::kReader};
     case Action::kRedisBatch:
       return {.name = "redis_batch",
               .kind = ActionRow::Kind::kRedisBatch,
               .role = Role::kNode,
               .takes_value = true,
-              .level = kRedisBatchLevel};
+              .timed = true};
     case Action::kView:  // with Option::kView, it asks for the ViewSlots
       return {.name = "view",
               .kind = ActionRow::Kind::kViewHold,
               .role = Role::kReader,
-              .options = MaskOf(Option::kView),
-              .level = kViewLevel};
+              .options = MaskOf(Option::kView)};
   }
   return {};
 }

@@ -90,7 +90,6 @@ struct Transaction {
 
 // The `then` branch of an extended transaction may write a key several times in
 // a row, so that each of its values has an event.
-inline constexpr uint32_t kRepeatedWriteLevel = 14;
 inline bool RepeatsWrite(const Step& last, const Step& next) {
   return last.key == next.key && last.IsWrite() &&
          (next.action == Action::kPut || next.action == Action::kDelete ||

@@ -40,10 +40,8 @@ Rejection OpeningRule(const Admission& admission, Operation& operation) {
 // The level rises in a moment after the last server is upgraded, so the client
 // retries unless a server is known to be too old.
 Rejection FeatureLevelRule(const Admission& admission, Operation& operation) {
-  operation.DropBlindBelow(admission.map.feature_level);
-  // A lock queue is not replicated, so only this server must know it.
-  if (admission.map.feature_level >= operation.level() ||
-      operation.action == kv::Action::kQueue) [[likely]] {
+  if (operation.level() <= kv::kOldestLevel ||
+      operation.level() <= admission.map.feature_level) [[likely]] {
     return std::nullopt;
   }
   const std::vector<std::string> old =

@@ -442,14 +442,9 @@ void Host::Impl::WatchDisk() {
 }
 
 void Host::Impl::ReportPressure() {
-  const bool backlog = parts_.engine->backlog() != kv::Backlog::kNone;
-  if (backlog) conditions_.NoteBacklog(options_.self);
-  if (parts_.maps->Get()->feature_level < kv::kBudgetLevel) return;
-  if (backlog) TellPeers(NodeMessage::Kind::kBacklog);
-  if (parts_.maps->Get()->feature_level < kv::kLedgerLevel &&
-      parts_.disk->Credit() <= 0) {
-    TellPeers(NodeMessage::Kind::kDiskCritical);
-  }
+  if (parts_.engine->backlog() == kv::Backlog::kNone) return;
+  conditions_.NoteBacklog(options_.self);
+  TellPeers(NodeMessage::Kind::kBacklog);
 }
 
 void Host::Impl::TellLoad() {
@@ -474,7 +469,7 @@ void Host::Impl::ReportZone() {
   if (options_.zone.empty() || zone_ticks_++ % kZoneReportTicks != 0) return;
   const MapHolder::Map map = parts_.maps->Get();
   const kv::NodeInfo* self = map->FindNode(options_.self);
-  if (map->feature_level < kv::kZoneLevel || self == nullptr ||
+  if (!map->opened() || self == nullptr ||
       self->state == kv::NodeState::kLeft || self->zone == options_.zone) {
     return;
   }

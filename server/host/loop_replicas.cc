@@ -90,7 +90,6 @@ void Loop::TakeMap(Turn& turn) {
             ": this server is no longer a member");
     Retire(replica, turn);
   }
-  if (map->feature_level == 0) return;
   // The planner's status must not contradict a pause or resume that the caller
   // has already been told of.
   if (std::exchange(balancing_, map->balancing) != map->balancing &&

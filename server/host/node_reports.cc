@@ -81,19 +81,14 @@ void NodeReports::TellRoom(uint64_t now) {
   report.reserve_bytes = parts_.disk->reserve_bytes();
   report.free_bytes =
       std::max<int64_t>(parts_.disk->Above(kv::SpaceLedger::Line::kFull), 0);
-  if (map->feature_level >= kv::kLedgerLevel) {
-    report.credit_bytes = parts_.disk->Credit();
-  }
-  report.epoch = map->feature_level >= kv::kPlanLevel ? map->epoch : 0;
+  report.credit_bytes = parts_.disk->Credit();
+  report.epoch = map->epoch;
   newest_ = report;
   newest_.slots.clear();
 
   std::vector<raft::NodeId> audience = Audience(*map);
   const bool news = !report.slots.empty() || audience != told_to_ ||
                     (map->epoch != told_epoch_ && !report.groups.empty()) ||
-                    // The older format lacks the reserve.
-                    (report.epoch != 0 && told_.epoch == 0 &&
-                     !KV739_PLANTED(D7_reserve_of_a_spare_is_unknown)) ||
                     IsShort(SpaceOf(report)) != IsShort(SpaceOf(told_)) ||
                     DifferByAPart(report.free_bytes, told_.free_bytes, 16) ||
                     DifferByAPart(RawBytesOf(report), RawBytesOf(told_), 16);
@@ -146,11 +141,7 @@ void NodeReports::MeasureGroups(const kv::ClusterMap& map, uint64_t now,
 
 bool NodeReports::SlotsAreDue(const kv::ClusterMap& map, uint64_t held,
                               uint64_t now) {
-  // The older format is too coarse for small slots.
-  const uint64_t least = map.feature_level >= kv::kPlanLevel
-                             ? RoomReport::kLeastBytesForSlots
-                             : ClusterPlanner::kLeastDifference / 4;
-  if (map.groups.size() < 2 || held < least) {
+  if (map.groups.size() < 2 || held < RoomReport::kLeastBytesForSlots) {
     sized_at_.reset();
     return false;
   }
@@ -164,7 +155,6 @@ bool NodeReports::SlotsAreDue(const kv::ClusterMap& map, uint64_t held,
 }
 
 std::vector<raft::NodeId> NodeReports::Audience(const kv::ClusterMap& map) {
-  if (map.feature_level < 1) return {};
   if (map.epoch != audience_epoch_) {
     audience_epoch_ = map.epoch;
     const auto places = static_cast<uint32_t>(absl::c_count_if(
@@ -193,8 +183,7 @@ std::vector<raft::NodeId> NodeReports::Audience(const kv::ClusterMap& map) {
 }
 
 bool NodeReports::LoadMatters() const {
-  const MapHolder::Map map = parts_.maps->Get();
-  return parts_.processor_nanos != nullptr && map->feature_level >= 1;
+  return parts_.processor_nanos != nullptr;
 }
 
 void NodeReports::TellLoad(const HostStats& stats) {

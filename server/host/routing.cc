@@ -59,9 +59,7 @@ void RouteOperation(const kv::ClusterMap& map, const LocalSlots& slots,
       operation.IsRedisBatch() ||
       (operation.IsForGroup() && !operation.to_group)) {
     operation.group = slots.Route(map, map.SlotOf(operation.key));
-    if (operation.session != 0 && map.feature_level > 0) {
-      GoToSession(map, operation);
-    }
+    if (operation.session != 0) GoToSession(map, operation);
   }
 }
 

@@ -140,7 +140,7 @@ absl::StatusOr<bool> AddressKeeper::Step() {
     if (moved) return AddressIsFixed(node->address, self_.address);
   } else if (moved || node->metrics_port != self_.metrics_port ||
              node->http_port != self_.http_port) {
-    if (map->feature_level >= kv::kZoneLevel) {
+    if (map->opened()) {
       propose_(kv::SetAddress{self_.id, self_.address, self_.metrics_port,
                               self_.http_port});
     }

@@ -65,11 +65,6 @@ std::optional<kv::DirectoryChange> ClusterPlanner::Decide(const View& view) {
     inherits_ = true;
     alone_.clear();
   }
-  if (view.map.feature_level < 1) {
-    Say(PlannerState::kOff,
-        "balancing starts once all servers are running and upgraded");
-    return std::nullopt;
-  }
   Remember(view);
   Change next = Next(view);
   SayWhatDoesNotFit(view);

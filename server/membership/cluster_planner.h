@@ -102,7 +102,6 @@ struct PlannerOptions {
 
 enum class PlannerState : uint8_t {
   kBalanced,  // nothing to do
-  kOff,       // the feature level
   kPaused,
   kHeld,     // because a move was cancelled
   kForming,  // a group is being formed

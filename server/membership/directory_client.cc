@@ -5,8 +5,6 @@
 #include <utility>
 #include <variant>
 
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "server/log/logging.h"
 
 namespace kv739::server {
@@ -77,17 +75,6 @@ void DirectoryClient::ProposeEncoded(std::string encoded, DirectoryDone done) {
 
 void DirectoryClient::Propose(const kv::DirectoryChange& change,
                               DirectoryDone done) {
-  const MapHolder::Map map = maps_->Get();
-  // The metadata would reject it too, but cannot name the old servers.
-  if (std::holds_alternative<kv::AddNamespace>(change) &&
-      map->feature_level < kv::kNamespaceLevel) {
-    const std::vector<std::string> old =
-        levels_.Below(*map, kv::kNamespaceLevel);
-    return done({absl::FailedPreconditionError(absl::StrCat(
-        "namespaces require feature level ", kv::kNamespaceLevel, ": upgrade ",
-        old.empty() ? "all servers, and start those that are down"
-                    : absl::StrJoin(old, ", ")))});
-  }
   ProposeEncoded(kv::EncodeDirectoryChange(change), std::move(done));
 }
 
@@ -126,8 +113,7 @@ void DirectoryClient::Tick() {
     waits_.Observe(
         *map, [this](raft::NodeId node) { return IsThere(node); }, now);
   }
-  if (now % kAskForWaitsTicks != 0 || map->feature_level < kv::kPlanLevel ||
-      group == nullptr || !waits_.Inherits()) {
+  if (now % kAskForWaitsTicks != 0 || group == nullptr || !waits_.Inherits()) {
     return;
   }
   for (raft::NodeId member : group->members) {

@@ -46,7 +46,7 @@ bool MapSeeker::IsDisconnectedNeighbor(const kv::NodeInfo& node) const {
 void MapSeeker::AskAtStart() {
   constexpr int kMostQuestions = 16;
   const MapHolder::Map map = parts_.maps->Get();
-  if (map->feature_level < kv::kBackupLevel ||
+  if (map->generation == 0 ||
       stop_.WaitForNotificationWithTimeout(kPause / 4)) {
     return;
   }

@@ -148,25 +148,8 @@ absl::StatusOr<DirectoryChanges> PlanRemoval(
   std::erase_if(rest, [&named](raft::NodeId id) { return named.contains(id); });
   if (kv::MayStaySmall(map, rest))
     return ChangesPerServer(map, *active, {rest});
-  const bool one_change = map.feature_level >= kv::kPlanLevel;
-  RemovalOptions allowed = options;
-  allowed.may_wait = options.may_wait && one_change;
-  const auto end = SearchEndState(map, named, is_there, allowed);
-  if (!end.ok()) {
-    if (allowed.may_wait == options.may_wait) return end.status();
-    kv::ClusterMap upgraded = map;
-    upgraded.feature_level = kv::kPlanLevel;
-    if (!SearchEndState(upgraded, named, is_there, {}).ok()) {
-      return end.status();
-    }
-    return absl::FailedPreconditionError(absl::StrCat(
-        end.status().message(),
-        ". Taking servers from another group requires feature level ",
-        kv::kPlanLevel,
-        ": upgrade all servers, or first free servers with `kv739 group "
-        "remove`"));
-  }
-  if (!one_change) return ChangesPerServer(map, *active, *end);
+  const auto end = SearchEndState(map, named, is_there, options);
+  if (!end.ok()) return end.status();
   kv::RemoveNodes change = ChangeTowards(map, *end);
   change.leaving = *std::move(active);
   return DirectoryChanges{std::move(change)};
@@ -209,11 +192,6 @@ absl::StatusOr<DirectoryChanges> PlanRemovalUndo(
         absl::StrCat(map.FindNode(left->front())->address.ToString(),
                      " has already left the cluster; to add it again, start it "
                      "with an empty data directory"));
-  }
-  if (map.feature_level < kv::kPlanLevel) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("undoing a removal requires feature level ",
-                     kv::kPlanLevel, ": upgrade all servers"));
   }
   const auto end = SearchEndState(
       WithoutRemoval(map, {leaving->begin(), leaving->end()}, is_there), {},

@@ -37,8 +37,7 @@
 namespace kv739::server {
 
 struct RemovalOptions {
-  // Whether a group may wait for the servers of groups that are closed. Below
-  // kv::kPlanLevel it never does.
+  // Whether a group may wait for the servers of groups that are closed.
   bool may_wait = true;
   // Whether the spare has disk space for a replica of the group; if so, it gets
   // that replica. Otherwise it is chosen only for a group that needs it to
@@ -47,9 +46,9 @@ struct RemovalOptions {
 };
 
 // The changes to propose, in order: one kv::RemoveNodes, or one kv::RemoveNode
-// per server below kv::kPlanLevel. None if all are leaving or have left.
-// NOT_FOUND for an unknown server; FAILED_PRECONDITION, with the group and the
-// reason, if there is no plan.
+// per server if the only group stays small. None if all are leaving or have
+// left. NOT_FOUND for an unknown server; FAILED_PRECONDITION, with the group
+// and the reason, if there is no plan.
 absl::StatusOr<std::vector<kv::DirectoryChange>> PlanRemoval(
     const kv::ClusterMap& map, absl::Span<const raft::NodeId> leaving,
     absl::FunctionRef<bool(raft::NodeId)> is_there,
@@ -67,7 +66,7 @@ absl::StatusOr<kv::ClusterMap> FitRemoval(
 // still members of, draining groups that they or a waiting group depend on
 // serve again, and the removal of any other servers is planned again. Servers
 // that have left are skipped. No change if all are active. FAILED_PRECONDITION
-// also if some have left and none is leaving, and below kv::kPlanLevel.
+// also if some have left and none is leaving.
 absl::StatusOr<std::vector<kv::DirectoryChange>> PlanRemovalUndo(
     const kv::ClusterMap& map, absl::Span<const raft::NodeId> staying,
     absl::FunctionRef<bool(raft::NodeId)> is_there,

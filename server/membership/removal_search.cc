@@ -417,8 +417,7 @@ std::vector<const EndStateSearch::Server*> EndStateSearch::Gain(
 }
 
 bool EndStateSearch::CanClose(const Group& group) const {
-  return !group.closed && map_.feature_level >= 1 &&
-         group.info->id != kv::kDirectoryGroup &&
+  return !group.closed && group.info->id != kv::kDirectoryGroup &&
          (group.has_majority ||
           (group.slots == 0 && !KV739_PLANTED(M11_a_lost_group_cannot_leave)));
 }

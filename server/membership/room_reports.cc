@@ -10,13 +10,7 @@
 namespace kv739::server {
 namespace {
 
-constexpr uint8_t kRoomFormat = 1;
-// Adds the epoch, the reserve and the compression; has slots in bytes.
-constexpr uint8_t kRoomFormatWithEpoch = 2;
-// Adds the credit.
-constexpr uint8_t kRoomFormatWithCredit = 3;
-// Of slots, in the first format.
-constexpr uint64_t kSlotUnit = 4096;
+constexpr uint8_t kRoomFormat = 3;
 
 uint64_t HeldBytes(const RoomReport& report) {
   uint64_t held = 0;
@@ -49,18 +43,16 @@ ClusterSpace::Server ServerFrom(const RoomReport& report, uint64_t shortages) {
 }
 
 // Each slot is stored as its distance from the one after the previous slot.
-auto SlotBytesLayout(auto& slots, uint64_t unit) {
-  return [&slots, unit](auto io) {
+auto SlotBytesLayout(auto& slots) {
+  return [&slots](auto io) {
     uint64_t next = 0;
-    const auto one = [&next, unit](auto& slot) {
-      return [&slot, &next, unit](auto each) {
+    const auto one = [&next](auto& slot) {
+      return [&slot, &next](auto each) {
         uint64_t gap = slot.first - next;
-        uint64_t held = slot.second / unit;
         const bool good =
-            each(gap, kv::AtMost(held, UINT64_MAX / unit / kv::kSlotCount)) &&
+            each(gap, kv::AtMost(slot.second, UINT64_MAX / kv::kSlotCount)) &&
             each.Require(gap < kv::kSlotCount - next);
-        each.Set(slot,
-                 std::pair(static_cast<kv::Slot>(next + gap), held * unit));
+        each.Set(slot.first, static_cast<kv::Slot>(next + gap));
         next += gap + 1;
         return good;
       };
@@ -70,21 +62,10 @@ auto SlotBytesLayout(auto& slots, uint64_t unit) {
 }
 
 constexpr auto kRoomLayout = [](auto& r) {
-  return [&r](auto io) {
-    uint8_t format = r.credit_bytes ? kRoomFormatWithCredit
-                     : r.epoch != 0 ? kRoomFormatWithEpoch
-                                    : kRoomFormat;
-    if (!io(kv::AtMost(format, kRoomFormatWithCredit)) || format == 0)
-      return false;
-    const bool with_epoch = format >= kRoomFormatWithEpoch;
-    return io(kv::Present(format == kRoomFormatWithCredit, r.credit_bytes,
-                          kv::kFixed),
-              kv::If(with_epoch, r.epoch, r.reserve_bytes,
-                     kv::AtMost(r.stored_permille, 1000)),
-              r.free_bytes, kv::List(r.groups, kv::kOneField),
-              SlotBytesLayout(r.slots, with_epoch ? 1 : kSlotUnit)) &&
-           with_epoch == (r.epoch != 0);
-  };
+  return kv::Seq(kv::Constant(kRoomFormat), kv::Fixed(r.credit_bytes), r.epoch,
+                 r.reserve_bytes, kv::AtMost(r.stored_permille, 1000),
+                 r.free_bytes, kv::List(r.groups, kv::kOneField),
+                 SlotBytesLayout(r.slots));
 };
 
 }  // namespace
@@ -108,7 +89,6 @@ void RoomReports::Said(raft::NodeId node, RoomReport report) {
   const std::lock_guard lock(mutex_);
   Known& known = known_[node];
   ++known.reports;
-  if (report.epoch == 0) report.epoch = epoch_;
   if (IsShort(SpaceOf(report))) ++known.shortages;
   if (report.slots.empty() &&
       HeldBytes(report) >= RoomReport::kLeastBytesForSlots) {
@@ -267,9 +247,8 @@ std::optional<RoomReports::Credit> RoomReports::CreditOf(
   const int64_t free = BoundedBytes(report.free_bytes);
   const int64_t reserve = BoundedBytes(report.reserve_bytes);
   if (kv::SpaceLedger::IsAmple(free, reserve)) return std::nullopt;
-  // An older server does not tell how much of its reserve is left.
-  const int64_t credit = report.credit_bytes.value_or(free + reserve / 4);
-  return Credit{std::clamp(credit, -BoundedBytes(UINT64_MAX), free + reserve),
+  return Credit{std::clamp(report.credit_bytes, -BoundedBytes(UINT64_MAX),
+                           free + reserve),
                 free, std::max<int64_t>(std::ssize(report.groups), 1),
                 known->second.reports};
 }

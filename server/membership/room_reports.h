@@ -37,12 +37,10 @@ struct RoomReport {
   // Of those with several groups to go to, now and then: slots of the node's
   // groups and their bytes, by slot. Empty ones are left out.
   std::vector<std::pair<kv::Slot, uint64_t>> slots;
-  // The rest is sent from kv::kPlanLevel on.
-  uint64_t epoch = 0;  // of the node's map; 0: the older format
+  uint64_t epoch = 0;  // of the node's map
   uint64_t reserve_bytes = 0;
   uint64_t stored_permille = 1000;  // of its data, after compression
-  // From kv::kLedgerLevel on: kv::SpaceLedger::Credit().
-  std::optional<int64_t> credit_bytes = {};
+  int64_t credit_bytes = 0;         // kv::SpaceLedger::Credit()
 
   bool operator==(const RoomReport&) const = default;
 };

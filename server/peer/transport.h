@@ -34,13 +34,12 @@ struct NodeMessage {
     kLoad = 8,   // server/membership/load_reports.h: who has how much to do
     kWaits =
         9,  // server/membership/wait_times.h: how long conditions have held
-    kTransaction = 10,   // server/replica/transaction/transaction_message.h
-    kBackup = 11,        // server/replica/backup/checksum_message.h
-    kUsage = 12,         // server/replica/namespace/usage_message.h
-    kWaiter = 13,        // server/replica/lock/queue_task.cc; level 10
-    kBacklog = 14,       // no payload: kv::Engine::backlog(); level 10
-    kDiskCritical = 15,  // no payload: it is at its floor; levels 10 to 12
-    kRoster = 16,        // server/membership/neighbors.h; level 10
+    kTransaction = 10,  // server/replica/transaction/transaction_message.h
+    kBackup = 11,       // server/replica/backup/checksum_message.h
+    kUsage = 12,        // server/replica/namespace/usage_message.h
+    kWaiter = 13,       // server/replica/lock/queue_task.cc
+    kBacklog = 14,      // no payload: kv::Engine::backlog()
+    kRoster = 16,       // server/membership/neighbors.h
     // See server/membership/server_health.h.
     kUnreachable = 17,  // the sender cannot connect to the receiver
     kObstacle = 18,     // the sender recently had to hand over

@@ -48,7 +48,7 @@ class ExpiryGate {
         replica_.core->applied() < proposed_at_ ||
         (replica_.machine->clock().has_expiries && (importing || next_ < now));
     return may_be_due && replica_.Ready() && now > last_stamped_ &&
-           first.level() < kv::kDataModelLevel;
+           !first.IsTimed();
   }
 
  private:

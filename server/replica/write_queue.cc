@@ -114,7 +114,7 @@ void WriteQueue::Enqueue(Operation&& write) {
 }
 
 void WriteQueue::Request(Operation&& write) {
-  if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
+  if (write.IsTimed()) timed_writes_wait_ = true;
   ++enqueued_;
   if (write.share.cost == 0) write.share.cost = kv::Pacer::ShareOf(write).cost;
   backlog_.Start(write.share, replica_.loop->turn());
@@ -150,14 +150,12 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = replica_.clock->WallMillis();
-  const bool joins = replica_.maps->Get()->feature_level >= kv::kJoinLevel;
   for (const Operation& operation : writes) {
     kv::Command& command =
         commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
-    command.joins_hashes = operation.IsOwn()
-                               ? operation.joins_hashes
-                               : joins && operation.extension == nullptr &&
-                                     kv::TakesSession(command.op);
+    command.joins_hashes = operation.IsOwn() ? operation.joins_hashes
+                                             : operation.extension == nullptr &&
+                                                   kv::TakesSession(command.op);
     if (kv::IsTimed(command.op)) [[unlikely]] {
       command.now = now;
       command.weight = operation.weight;
@@ -210,9 +208,8 @@ void WriteQueue::Propose(Turn& turn) {
   }
   const bool timed = timed_writes_wait_ || expiry_.AnyKeyMayExpire();
   if (timed && replica_.core->IsLeader() && !replica_.Ready()) return;
-  const bool reads_for_all = turn.reads_go_to_files &&
-                             replica_.core->IsLeader() &&
-                             replica_.maps->Get()->feature_level >= 1;
+  const bool reads_for_all =
+      turn.reads_go_to_files && replica_.core->IsLeader();
   std::vector<Operation> writes =
       paused ? requested_.TakeIf(PassesPause)
              : requested_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);

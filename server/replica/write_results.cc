@@ -79,8 +79,7 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
   return reply;
 }
 
-// Below kv::kJoinLevel, the log returns the root of a large hash. Its pages are
-// still there, because the leader deletes unused ones with a later entry.
+// An answer that an earlier release has stored can be the root of a large hash.
 void JoinHashesOfWrite(const kv::StateReader& machine, const raft::Entry& entry,
                        const Operation& write, bool is_retry,
                        kv::Result* reply) {

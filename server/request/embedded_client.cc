@@ -335,9 +335,6 @@ void EmbeddedClientImpl::LeaveRoom(const Call& call) {
 }
 
 void EmbeddedClientImpl::Forward(ForwardedCall forwarded) {
-  if (forwarded.operation.IsBlind()) {
-    forwarded.operation.DropBlindBelow(maps_->Get()->feature_level);
-  }
   const auto call = std::make_shared<Call>(this, &forwarded);
   client::Client* const client = Admit(call.get());
   if (client == nullptr) return call->Answer();

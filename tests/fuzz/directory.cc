@@ -108,7 +108,7 @@ void Change(Input* in) {
           remove.targets.push_back(target());
         }
         change = remove;
-        if (map.feature_level < kv::kPlanLevel || in->Bool()) break;
+        if (in->Bool()) break;
         kv::RemoveNodes plan{
             {remove.node}, {}, remove.targets, remove.drained, {}};
         if (in->Below(4) == 0) {

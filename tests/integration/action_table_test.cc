@@ -32,7 +32,6 @@ struct Reaction {
 };
 
 constexpr int kWalkTtlMs = 600'000;
-constexpr int kWalkGiveUpMs = 5'000;
 
 // One request. Scans, ranges and watches take the key as their prefix. A
 // transaction reads or writes it.
@@ -194,10 +193,7 @@ class ActionTableTest : public ClusterTest {
     return ReactionToStatus(watch.status().error_code(),
                             watch.status().error_message());
   }
-  // Without a deadline the server gives up after kWalkGiveUpMs, and its reason
-  // cannot arrive too late.
   static void LimitTime(const Ask& ask, grpc::ClientContext& context) {
-    if (ask.timeout_ms == kWalkGiveUpMs) return;
     SetDeadline(context, absl::Milliseconds(ask.timeout_ms));
   }
   Reaction RangeAt(const Ask& ask, int server) {
@@ -309,9 +305,6 @@ class ActionTableTest : public ClusterTest {
         {"batch", &ActionTableTest::HttpBatch}};
     std::vector<std::pair<std::string, std::future<std::optional<Reaction>>>>
         calls;
-    const std::launch launch = verdict == Verdict::kNotNow
-                                   ? std::launch::async
-                                   : std::launch::deferred;
     for (const kv::Label label : kv::AllLabels()) {
       if (!IsForClients(label) || !wanted(label)) continue;
       for (const auto& [name, front_end] : front_ends) {
@@ -321,7 +314,7 @@ class ActionTableTest : public ClusterTest {
         absl::StrAppend(&ask.key, name, label.index());
         calls.emplace_back(
             absl::StrCat(label.name(), " by ", name, " as ", ask.user),
-            std::async(launch, front_end, this, ask));
+            std::async(std::launch::deferred, front_end, this, ask));
       }
     }
     ASSERT_FALSE(calls.empty());
@@ -400,29 +393,14 @@ TEST_F(ActionTableTest, EveryActionObeysTheSameRulesOnEveryFrontEnd) {
     })) << label.name();
   }
 
-  // A new cluster stays at level 0 while its spare has never run.
+  // A new cluster has every action while its spare has never run.
   cluster().KillHardAll();
   for (int i = 0; i < cluster().size(); ++i) {
     std::filesystem::remove_all(cluster().data_dir(i));
   }
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(cluster().Restart(i).ok());
   ASSERT_NO_FATAL_FAILURE(Connect());
-  const auto needs_level = [](kv::Label label) {
-    kv::Request request;
-    label::Set(&request, label);
-    return request.level() > 0;
-  };
-  // The first session waits a while for level 2, so open it before the others.
-  Expect([](kv::Label label) { return label == label::kOpenSession; },
-         {.user = "writer"}, Verdict::kDone);
-  Expect([&](kv::Label label) { return !needs_level(label); },
-         {.user = "writer", .key = "app/"}, Verdict::kDone);
-  Expect([&](kv::Label label) { return needs_level(label) || TakesTtl(label); },
-         {.user = "writer",
-          .key = "app/",
-          .timeout_ms = kWalkGiveUpMs,
-          .with_ttl = true},
-         Verdict::kNotNow, "needs feature level");
+  Expect(all, {.user = "writer", .key = "app/"}, Verdict::kDone);
 }
 
 }  // namespace

@@ -166,8 +166,7 @@ void Disaster::RunUntilLoss() {
     return absl::c_all_of(world_.servers(),
                           [](const auto& server) {
                             return server->running() &&
-                                   server->maps()->Get()->feature_level >=
-                                       kv::kBackupLevel;
+                                   server->maps()->Get()->opened();
                           })
                ? ""
                : "the cluster does not start";

@@ -96,8 +96,6 @@ void Applications::Stop() {
 }
 
 std::string Applications::Unfinished() {
-  const auto map = world_->NewestMap();
-  if (map != nullptr && map->feature_level < kv::kDataModelLevel) return "";
   std::string what = workers_ > 0 ? "a transaction on all keys does not succeed"
                                   : model_.Unfinished();
   for (const auto& watcher : watchers_) {

@@ -211,8 +211,6 @@ void Backups::OnEnded(const SimProgram::Ending& ending) {
 }
 
 std::string Backups::Unfinished() {
-  const auto map = world_->NewestMap();
-  if (map != nullptr && map->feature_level < kv::kBackupLevel) return "";
   if (restores_.busy()) return restores_.WhyBusy();
   if (demotions_ && demotions_->busy()) return "a demotion is not undone";
   if (!points_before_end_) {

@@ -49,7 +49,7 @@ std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
   if (what.empty()) what = heavy_writer_.Unfinished();
   if (what.empty()) what = removals_.Unfinished(map);
   if (what.empty() && p.has(Fault::kZones)) what = zones_.Unfinished(map);
-  if (what.empty() && p.has(Fault::kSmallDisks) && map.feature_level > 0) {
+  if (what.empty() && p.has(Fault::kSmallDisks)) {
     what = small_disks_.Unfinished(map);
   }
   return what;

@@ -62,8 +62,7 @@ std::string GroupSizes::Unfinished(const kv::ClusterMap& map) {
                         map.group_size, " voters");
   }
   // Other worlds have the planner's long waits, and gain no spares.
-  const bool forms =
-      world_->profile().changes_groups() && map.feature_level > 0;
+  const bool forms = world_->profile().changes_groups();
   return forms && HasIdleSpares(world_, map) ? "the spares do not form a group"
                                              : "";
 }

@@ -61,7 +61,6 @@ std::string Growth::Unfinished(const kv::ClusterMap& map) {
     ProposeChange(world_, kv::SetBalancing{kv::Balancing::kOn});
     return "balancing is paused";
   }
-  if (map.feature_level == 0) return "";
   if (HasIdleSpares(world_, map)) return "the spares do not form a group";
   // SmallDisks knows the shares that are due there.
   if (world_->profile().has(Fault::kSmallDisks)) return "";

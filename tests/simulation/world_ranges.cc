@@ -117,7 +117,6 @@ void Ranges::Stop() {
 std::string Ranges::Settle() {
   const auto map = world_->NewestMap();
   if (map == nullptr) return "no server runs";
-  if (map->feature_level < kv::kNamespaceLevel) return "";
   std::string what = WrongIndex(world_, *map);
   if (what.empty()) what = WrongUsage(world_, *map);
   if (!what.empty()) return what;

@@ -134,8 +134,6 @@ std::string Zones::MisplacedLeader(const kv::ClusterMap& map) const {
 }
 
 std::string Zones::Unfinished(const kv::ClusterMap& map) const {
-  // The simulated network can lose the one message that has a server's level.
-  if (map.feature_level < kv::kZoneLevel) return "";
   for (const kv::NodeInfo& node : map.nodes) {
     if (node.state == kv::NodeState::kLeft || node.zone == TrueZone(node.id) ||
         ServerOf(node.id).gone()) {

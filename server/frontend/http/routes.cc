@@ -155,8 +155,7 @@ void HandleView(const KeyClient& client, const RouteRequest& request,
 
 void HandleFolders(Services* s, const RouteRequest& request,
                    http::Reply reply) {
-  ListFolder(s->parts.map()->feature_level, s->ClientFor(request), request,
-             std::move(reply));
+  ListFolder(s->ClientFor(request), request, std::move(reply));
 }
 
 void HandleSlow(Services* s, const RouteRequest& request, http::Reply reply) {

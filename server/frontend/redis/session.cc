@@ -282,11 +282,10 @@ Call Session::CallOf(Pending next) {
 void Session::RunOnKeys(Pending next) {
   started_bytes_ += next.bytes;
   const size_t keys = next.arguments.size() - 1;
-  const bool splits =
-      next.command->Has(Command::kSplittable) &&
-      keys > kv::kMaxTransactionSteps &&
-      (keys > kMaxKeysOfEntry || !services_->options.HasCollections() ||
-       4 * (next.bytes + 16 * keys) > kv::kMaxExtendedBytes);
+  const bool splits = next.command->Has(Command::kSplittable) &&
+                      keys > kv::kMaxTransactionSteps &&
+                      (keys > kMaxKeysOfEntry ||
+                       4 * (next.bytes + 16 * keys) > kv::kMaxExtendedBytes);
   Job job;
   job.calls.push_back(CallOf(std::move(next)));
   job.calls[0].removed = 0;

@@ -53,8 +53,7 @@ class Fields {
       const EngineOptions& options = *c_->pass().options;
       const size_t bytes = FlatBytesWith(words);
       if (bytes >
-              std::min<size_t>(options.page_bytes, options.max_value_bytes) &&
-          options.HasCollections()) {
+          std::min<size_t>(options.page_bytes, options.max_value_bytes)) {
         BecomeTree();
       } else if (!c_->CheckValueSize(bytes)) {
         return std::nullopt;

@@ -119,8 +119,7 @@ void PopFromAny(KeyContext& c, size_t first, size_t end, Origin origin,
   const bool is_sorted = origin == Origin::kSorted;
   const auto take = [&](size_t n, Collection& all) {
     std::optional<HeldElements> held;
-    if (attempt != nullptr &&
-        options.HasLevel(is_sorted ? kv::kQueueLevel : kv::kCollectionLevel)) {
+    if (attempt != nullptr) {
       held.emplace(&c, c.Key(n)).PutBackOverdue(all.type());
     }
     if (all.size() == 0) return false;

@@ -14,7 +14,6 @@ namespace {
 
 template <bool kSharded>
 void RunPublish(KeyContext& c) {
-  if (kSharded && !c.CheckLevel(kv::kQueueLevel)) return;
   if (c[1].size() > kMaxChannelBytes)
     return c.reply().Error(ChannelTooLong(c[1]));
   // Counting the receivers matches the channel with each pattern.

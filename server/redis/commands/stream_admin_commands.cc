@@ -70,9 +70,7 @@ bool ReadGroupPosition(const KeyContext& c, Collection& stream, StreamId* id) {
 void CreateGroup(KeyContext& c) {
   kv::GroupPosition state;
   bool makes_stream = false;
-  if (!ReadGroupOptions(c, &state, &makes_stream) ||
-      !c.CheckLevel(kv::kQueueLevel))
-    return;
+  if (!ReadGroupOptions(c, &state, &makes_stream)) return;
   Collection* const stream = makes_stream
                                  ? c.OpenToAdd(2, ValueType::kStream)
                                  : OpenExistingStream(c, 2, kGroupNeedsKey);

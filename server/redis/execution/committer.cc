@@ -28,7 +28,7 @@ size_t Committer::BytesInPieces(const kv::Transaction& commit) const {
   const size_t most =
       commit.Writes() ? 4 * options.piece_bytes : kv::kMaxExtendedBytes;
   const bool splits = bytes > most || batch_.has_large_values;
-  return splits && options.HasLevel(kv::kQueueLevel) ? bytes : 0;
+  return splits ? bytes : 0;
 }
 
 void Committer::Send(kv::Transaction commit, bool needs_results, Done done) {
@@ -101,7 +101,7 @@ void Committer::SendLast(kv::Transaction commit, TransactionOptions options,
   sent_receipts_ = !commit.receipts.empty();
   if (options.extension) options.extension->only_removes = !pass_.adds;
   options.deadline = attempt_.deadline();
-  options.may_meet_roots = attempt_.options.HasCollections();
+  options.may_meet_roots = true;
   // A pop whose outcome is unknown would lose its element.
   options.needs_outcome =
       (commit.Writes() || !options.home_key.empty()) && !sent_receipts_ &&

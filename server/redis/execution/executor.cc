@@ -83,8 +83,7 @@ void Executor::TakeStep(BatchPtr batch, Outcome outcome) {
   if (outcome.kind == Outcome::Kind::kConflict) ++batch->conflicts;
   if (outcome.kind == Outcome::Kind::kUnavailable)
     batch->obstacle = "a group with one of its keys did not respond";
-  switch (NextStep(outcome.kind, {batch->count == 1, batch->is_shared(),
-                                  services_.options.HasCollections()})) {
+  switch (NextStep(outcome.kind, {batch->count == 1, batch->is_shared()})) {
     case Step::kReplyWithError:
       outcome.replies = {EncodeError(DescribeFailure(outcome.failure))};
       if (outcome.failure.code == kv::Code::kValueTooLarge ||

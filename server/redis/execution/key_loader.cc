@@ -80,10 +80,7 @@ KeyFetch KeyLoader::MakeFetch(std::vector<std::string> keys,
 
 void KeyLoader::Fetch(std::vector<std::string> keys, bool may_wait,
                       absl::AnyInvocable<void(bool)> done) {
-  if ((batch_.conflicts > 0 || batch_.MayWrite()) &&
-      attempt_.options.HasCollections()) {
-    Reserve();
-  }
+  if (batch_.conflicts > 0 || batch_.MayWrite()) Reserve();
   KeyFetch fetch = MakeFetch(std::move(keys), attempt_.deadline());
   if (may_wait && reservation_ && reservation_->empty()) {
     // At first, the groups are asked at the same time.

@@ -67,7 +67,6 @@ enum class Step : uint8_t {
 struct Situation {
   bool has_one_job = false;
   bool is_shared = false;  // by several owners
-  bool can_reserve = true;
 };
 
 inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
@@ -79,7 +78,6 @@ inline Step NextStep(Outcome::Kind outcome, const Situation& batch) {
     case kDeclined:
       return Step::kPlace;
     case kConflict:
-      return batch.can_reserve ? Step::kReserveKeys : Step::kHalve;
     case kHolderIsBusy:
     case kNeedsPool:
       return Step::kReserveKeys;

@@ -32,8 +32,7 @@ struct TransactionOptions {
   bool needs_results = true;
   bool needs_outcome = false;  // as in kv::Request
   bool reads_here = false;     // see Backend::ReadHere()
-  // Only an extended request reads the root of a hash, but clusters without
-  // collections accept no extended write.
+  // Only an extended request reads the root of a hash.
   bool may_meet_roots = false;
   std::optional<kv::Extension> extension;
   std::string home_key;  // of a piece

@@ -44,8 +44,7 @@ Lane Router::Place(Batch* batch, const std::vector<std::string>& keys) {
   const auto first = absl::c_find_if(keys, [&](const std::string& key) {
     return IsGranted(identity, kv::OwnerOfKey(key), /*writes=*/false);
   });
-  if (first == keys.end() || !identity.write_denial.empty() ||
-      !options_.RunsAtLeader()) {
+  if (first == keys.end() || !identity.write_denial.empty() || !options_.map) {
     return {};
   }
   const raft::GroupId group = GroupOf(map.get(), *first);
@@ -85,8 +84,7 @@ void Router::Forward(BatchPtr batch, OnOutcome done) {
   const absl::Duration now = backend_->MonotonicTime();
   batch->forwarded_at = std::min(batch->forwarded_at, now);
   const int64_t age = absl::ToInt64Seconds(now - batch->forwarded_at);
-  if (age > 0 && options_.HasLevel(kScriptKillLevel))
-    kv::AppendVarint(&request.value, age);
+  if (age > 0) kv::AppendVarint(&request.value, age);
   request.needs_outcome = MayPop(*batch);
   const absl::Duration time_left =
       TimeLeft(*backend_, Deadlines::Earliest(*batch));

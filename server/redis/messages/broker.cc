@@ -33,7 +33,6 @@ std::string UserOf(const Identity& identity) {
 
 Broker::Broker(Backend* backend, const EngineOptions& options)
     : backend_(backend),
-      options_(options),
       timeout_(options.timeout),
       server_id_(options.server_id),
       sender_{.front_end = server::FrontEnd::kRedis,
@@ -221,8 +220,6 @@ std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
 void Broker::Ask(Query query, Answered done) {
   std::optional<Subscriptions::Counts> own = CountsFor(query);
   if (!own) return done(kAnswerTooLarge, {});
-  if (query.kills() && !options_.HasLevel(kScriptKillLevel))
-    return done("", *std::move(own));
   query.id = ++last_query_;
   queries_[query.id] = {.counts = *std::move(own), .done = std::move(done)};
   // A position tells clusters with either slot function where the pages are.

@@ -84,7 +84,6 @@ class Broker {
   std::string PageOf(uint64_t page_id) const;
 
   Backend* const backend_;
-  const EngineOptions& options_;
   const absl::Duration timeout_;
   const uint64_t server_id_;
   server::Sender sender_;

@@ -22,9 +22,6 @@ struct Message {
 
 struct ShardMessage : Message {};
 
-// From this feature level, servers know Query::Kind::kKill.
-inline constexpr uint32_t kScriptKillLevel = 14;
-
 // PUBSUB or SCRIPT KILL, to all servers.
 struct Query {
   enum class Kind : uint8_t {

@@ -53,7 +53,6 @@ ScriptRequest RequestOfPass(const Pass& pass) {
       static_cast<uint64_t>(absl::ToInt64Milliseconds(options.script_time))};
   if (!options.map) return request;
   const std::shared_ptr<const kv::ClusterMap> map = options.map();
-  request.feature_level = map->feature_level;
   for (const kv::Namespace& one : map->namespaces) {
     if (one.DefaultTtl() != 0) request.expiring.push_back(one);
   }

@@ -27,15 +27,13 @@ struct ScriptRequest {
   uint64_t server_id = 0;
   uint64_t transaction_bytes = 0;
   uint64_t script_time_ms = 0;
-  // Of the cluster map.
-  uint32_t feature_level = kv::kFeatureLevel;
-  kv::Namespaces expiring;
+  kv::Namespaces expiring;  // of the cluster map
   static auto Fields(auto& self) {
     return std::tie(self.now_unix_ns, self.max_reply_bytes, self.timeout_ms,
                     self.max_key_bytes, self.max_value_bytes,
                     self.max_command_bytes, self.page_bytes, self.holds_popped,
                     self.server_id, self.transaction_bytes, self.script_time_ms,
-                    self.feature_level, self.expiring);
+                    self.expiring);
   }
 };
 

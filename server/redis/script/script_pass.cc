@@ -25,7 +25,6 @@ bool ReadSentKeys(kv::Reader* in, KeyStates* states) {
 
 EngineOptions OptionsOfRequest(const ScriptRequest& request) {
   auto map = std::make_shared<kv::ClusterMap>();
-  map->feature_level = request.feature_level;
   map->namespaces = request.expiring;
   return {.timeout = absl::Milliseconds(request.timeout_ms),
           .max_key_bytes = request.max_key_bytes,

@@ -67,22 +67,8 @@ struct EngineOptions {
   server::ReplicaReader read_replica = {};
   std::function<bool(raft::GroupId)> leads = {};
 
-  bool HasLevel(uint32_t level) const {
-    return !map || map()->feature_level >= level;
-  }
-  bool HasCollections() const { return HasLevel(kv::kCollectionLevel); }
-  bool RunsAtLeader() const {
-    return map && map()->feature_level >= kv::kRedisBatchLevel;
-  }
   // Of one command, EXEC or script.
-  size_t max_keys() const {
-    if (HasLevel(kv::kQueueLevel)) return transaction_bytes / kBytesPerKey;
-    return HasCollections() ? kMaxKeysOfEntry : kv::kMaxTransactionSteps;
-  }
-  size_t max_written_bytes() const {
-    if (HasLevel(kv::kQueueLevel)) return transaction_bytes;
-    return HasCollections() ? kv::kMaxExtendedBytes : kv::kMaxTransactionBytes;
-  }
+  size_t max_keys() const { return transaction_bytes / kBytesPerKey; }
   absl::Duration work_time() const { return std::max(timeout, script_time); }
 };
 

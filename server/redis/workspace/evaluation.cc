@@ -141,11 +141,8 @@ std::string NameOf(const Job& job, size_t scripts) {
 std::string TooLargeForTransaction(const EngineOptions& options) {
   return absl::StrCat("ERR one command, EXEC or script may use at most ",
                       options.max_keys(), " keys and write at most ",
-                      options.max_written_bytes() >> 20,
-                      " MiB; nothing was written; ",
-                      options.HasLevel(kv::kQueueLevel)
-                          ? "see redis.transaction_bytes"
-                          : "upgrade all servers for a higher limit");
+                      options.transaction_bytes >> 20,
+                      " MiB; nothing was written; see redis.transaction_bytes");
 }
 
 }  // namespace kv739::redis

@@ -116,13 +116,6 @@ std::string KeyContext::name() const {
   return absl::AsciiStrToLower((*this)[0]);
 }
 
-bool KeyContext::CheckLevel(uint32_t level) const {
-  return pass_.options->HasLevel(level) ||
-         Fail(absl::StrCat(
-             "ERR '", name(), "' needs feature level ", level,
-             ": upgrade all servers, and start those that are down"));
-}
-
 bool KeyContext::CheckNewKey(size_t n) const {
   return ReplyUnlessOk(ValidateKey(*pass_.options, call_.database, (*this)[n]),
                        reply_);

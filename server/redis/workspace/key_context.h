@@ -103,7 +103,6 @@ class KeyContext {
   bool HasRoom(size_t reply_bytes) const;
 
   // These reply with the error if they return false.
-  bool CheckLevel(uint32_t level) const;
   bool CheckNewKey(size_t n) const;
   bool CheckValueSize(size_t bytes) const;
   bool CheckString(const Value* value) const;  // null passes

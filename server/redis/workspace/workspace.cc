@@ -210,7 +210,7 @@ void Workspace::KeepEarlierWrite(Item& item, bool in_part) {
   Entry& entry = item.second;
   const bool was_in_part = std::exchange(entry.changed_in_part, in_part);
   if (std::exchange(entry.changed_by, job_) == job_ ||
-      entry.change <= Change::kTouch || !repeats_writes_ ||
+      entry.change <= Change::kTouch ||
       (entry.written && kv::IsCollection(entry.written->type)) ||
       (was_in_part && BytesOfValue(entry.written) > kv::kPageBytes)) {
     return;

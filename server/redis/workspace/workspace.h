@@ -42,8 +42,7 @@ class Workspace final : private kv::PageSource {
         may_defer_(may_defer),
         options_(*options),
         max_keys_(options->max_keys()),
-        max_bytes_(options->max_written_bytes()),
-        repeats_writes_(options->HasLevel(kv::kRepeatedWriteLevel)),
+        max_bytes_(options->transaction_bytes),
         max_busy_(options->timeout) {}
 
   // ---- for commands; pointers are valid until the key is written ----
@@ -205,7 +204,6 @@ class Workspace final : private kv::PageSource {
   const EngineOptions& options_;
   const size_t max_keys_;
   const size_t max_bytes_;
-  const bool repeats_writes_;
   absl::Duration max_busy_;
   absl::AnyInvocable<bool()> loader_;
   absl::AnyInvocable<const KeyState*(const std::string&)> page_reader_;

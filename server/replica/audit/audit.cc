@@ -16,14 +16,12 @@ namespace kv739::server {
 namespace {
 
 // version | kind | group | term | index | then
-//   report          hash keys code error
-//   verdict         finding
+//   failure report  hash keys code error
 //   counted report  hash keys code error, kCountedShares counts
 //   counted verdict finding, keys, whether only the sender's state is right
 //   call, position  nothing
 constexpr uint8_t kVersion = 1;
 constexpr uint8_t kReport = 1;
-constexpr uint8_t kVerdict = 2;
 constexpr uint8_t kCountedReport = 3;
 constexpr uint8_t kCountedVerdict = 4;
 constexpr uint8_t kCall = 5;
@@ -79,21 +77,13 @@ bool ReadShares(kv::Reader* in, AuditReport* report) {
 }
 
 bool ReadCountedVerdict(kv::Reader* in, AuditVerdict* verdict) {
-  uint64_t keys = 0;
-  uint8_t from_sender = 0;
-  if (!ReadText(in, &verdict->finding) || !in->Varint(&keys) ||
-      !in->Byte(&from_sender) || from_sender > 1) {
-    return false;
-  }
-  verdict->keys = keys;
-  verdict->from_sender = from_sender == 1;
-  return true;
+  return ReadText(in, &verdict->finding) && in->Varint(&verdict->keys) &&
+         in->Bool(&verdict->from_sender);
 }
 
-// Whether `a` has at least as many keys, in each share where that is known.
+// Whether `a` has at least as many keys, in each share.
 bool HasAllOf(const AuditedReplica& a, const AuditedReplica& b) {
   if (KV739_PLANTED(C4_the_majority_convicts_the_richer)) return true;
-  if (a.shares.empty() || b.shares.empty()) return a.keys >= b.keys;
   for (size_t i = 0; i < a.shares.size(); ++i) {
     if (a.shares[i] < b.shares[i]) return false;
   }
@@ -147,13 +137,10 @@ std::string EncodeAuditMessage(const AuditMessage& message) {
     kv::AppendBytes(&out, Cut(report->error));
     for (uint64_t share : report->shares) kv::AppendVarint(&out, share);
   } else if (const auto* verdict = std::get_if<AuditVerdict>(&message)) {
-    AppendHead(&out, verdict->keys ? kCountedVerdict : kVerdict, verdict->group,
-               verdict->at);
+    AppendHead(&out, kCountedVerdict, verdict->group, verdict->at);
     kv::AppendBytes(&out, Cut(verdict->finding));
-    if (verdict->keys) {
-      kv::AppendVarint(&out, *verdict->keys);
-      out.push_back(verdict->from_sender ? 1 : 0);
-    }
+    kv::AppendVarint(&out, verdict->keys);
+    out.push_back(verdict->from_sender ? 1 : 0);
   } else if (const auto* call = std::get_if<AuditCall>(&message)) {
     AppendHead(&out, kCall, call->group, call->at);
   } else {
@@ -181,13 +168,13 @@ absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes) {
     report.group = raft::GroupId(group);
     report.at = at;
     ok = ReadReport(&in, &report) &&
-         (kind == kReport || ReadShares(&in, &report));
-  } else if (kind == kVerdict || kind == kCountedVerdict) {
+         (kind == kReport ? report.code != absl::StatusCode::kOk
+                          : ReadShares(&in, &report));
+  } else if (kind == kCountedVerdict) {
     auto& verdict = message.emplace<AuditVerdict>();
     verdict.group = raft::GroupId(group);
     verdict.at = at;
-    ok = kind == kVerdict ? ReadText(&in, &verdict.finding)
-                          : ReadCountedVerdict(&in, &verdict);
+    ok = ReadCountedVerdict(&in, &verdict);
   } else if (kind == kCall || kind == kPosition) {
     message = AuditCall{raft::GroupId(group), at};
     if (kind == kPosition) message = AuditPosition{raft::GroupId(group), at};
@@ -225,9 +212,9 @@ AuditSteps AuditResult::Steps(raft::NodeId leader) const {
     if (replica.node == leader) leader_has_it = equal;
     if (!replica.voter) continue;
     ++voters;
-    if (equal && !replica.shares.empty()) steps.successor = replica.node;
+    if (equal) steps.successor = replica.node;
   }
-  // Nobody may lead who has it: that takes a person, or an upgrade.
+  // Nobody may lead who has it: that takes a person.
   steps.again = leader_has_it || steps.successor;
   if (!leader_has_it) return steps;
   steps.successor = raft::NodeId();
@@ -384,9 +371,6 @@ bool AuditLeader::Report(raft::NodeId from, const AuditReport& report) {
     if (replica.node != from) continue;
     if (replica.finding != AuditedReplica::Finding::kNotTold ||
         !replica.error.empty()) {
-      if (replica.shares.empty() && replica.hash == report.hash) {
-        replica.shares = report.shares;
-      }
       return false;  // a repetition
     }
     switch (report.code) {

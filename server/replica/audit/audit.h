@@ -25,10 +25,6 @@
 // By rule 2 a replica that kept deleted keys brings them back. They can be
 // deleted again; keys that are thrown away with their last copy are gone.
 //
-// A server of the first release convicts by majority alone and says nothing of
-// keys: such a verdict is not carried out, and it is not made the leader for
-// the sake of rule 2.
-//
 // A change of leaders ends an audit without a result; the new leader saw the
 // entry too and begins the next one in its time.
 //
@@ -62,7 +58,7 @@ struct AuditReport {
   raft::LogPosition at;
   uint64_t hash = 0;
   uint64_t keys = 0;
-  // kv::kCountedShares counts; none from a server of the first release.
+  // kv::kCountedShares counts, if there is a hash.
   std::vector<uint64_t> shares;
   // Not OK: there is no hash. DATA_LOSS: the state cannot be read; everything
   // else says nothing about the state.
@@ -80,8 +76,7 @@ struct AuditVerdict {
   raft::GroupId group;
   raft::LogPosition at;
   std::string finding;  // for people
-  // That the right state had; none from a server of the first release.
-  std::optional<uint64_t> keys;
+  uint64_t keys = 0;    // that the right state had
   // Only the sender's state is known to be right.
   bool from_sender = false;
   bool operator==(const AuditVerdict&) const = default;
@@ -107,8 +102,7 @@ using AuditMessage =
     std::variant<AuditReport, AuditVerdict, AuditCall, AuditPosition>;
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
-// Encode does not make. Servers of the first release take reports without
-// shares and verdicts without keys, and ignore all others: they get both forms.
+// Encode does not make.
 std::string EncodeAuditMessage(const AuditMessage& message);
 absl::StatusOr<AuditMessage> DecodeAuditMessage(absl::string_view bytes);
 

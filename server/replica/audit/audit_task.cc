@@ -159,12 +159,7 @@ class AuditTask final : public ReplicaTask {
     next_report_ = context_.ticks() + (kReportTicks << report_repeats_);
     if (++report_repeats_ > kReportRepeats) return report_.reset();
     const raft::NodeId leader = core().leader();
-    if (!leader) return;
-    Send(leader, *report_);
-    if (report_->shares.empty()) return;
-    AuditReport plain = *report_;  // for a leader of the first release
-    plain.shares.clear();
-    Send(leader, plain);
+    if (leader) Send(leader, *report_);
   }
 
   void TellPosition() {
@@ -199,20 +194,13 @@ class AuditTask final : public ReplicaTask {
   void OnVerdict(raft::NodeId from, const AuditVerdict& verdict) {
     // Of the state that we reported, and not of one that was replaced since.
     if (verdict.at != reported_) return;
-    if (!verdict.keys) {
-      LogWarn(EventType::kStorage, group_,
-              ": a 0.1.0 leader, which does not compare key counts, ",
-              "reports that this replica ", verdict.finding,
-              "; no action is taken until an upgraded leader confirms it");
-      return;
-    }
     reported_ = {};
-    if (*verdict.keys < reported_keys_ &&
+    if (verdict.keys < reported_keys_ &&
         !KV739_PLANTED(C4_the_majority_convicts_the_richer)) {
       LogError(EventType::kStorage, group_, ": this replica has ",
                kv::Counted(reported_keys_, "key"),
                " and will not be rebuilt from a state that has only ",
-               *verdict.keys);
+               verdict.keys);
       return;
     }
     if (verdict.from_sender && from != core().leader()) return;
@@ -249,11 +237,9 @@ class AuditTask final : public ReplicaTask {
                            result.keys, steps.from_me_alone};
       if (replica.node == self_) {
         OnVerdict(self_, verdict);
-        continue;
+      } else {
+        Send(replica.node, verdict);
       }
-      Send(replica.node, verdict);
-      verdict.keys.reset();  // for one of the first release
-      Send(replica.node, verdict);
     }
     if (steps.successor) {
       Send(steps.successor, AuditCall{group_, result.at});

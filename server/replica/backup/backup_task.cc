@@ -252,12 +252,7 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::MakeCut& /*cut*/) {
-    if (!HasDirectory(request)) return;
-    if (context_.machine().directory()->feature_level >= kv::kViewLevel) {
-      return Coordinate(std::move(request));
-    }
-    context_.Answer(request, kv::Failure(kv::Code::kInvalidArgument,
-                                         "group 0 does not make cuts yet"));
+    if (HasDirectory(request)) Coordinate(std::move(request));
   }
 
   void Serve(Operation request, const kv::ChangeRestore& change) {
@@ -266,11 +261,6 @@ class BackupTask final : public ReplicaTask {
 
   void Serve(Operation request, const kv::ChangeStandby& change) {
     if (!HasDirectory(request)) return;
-    if (context_.machine().directory()->feature_level < kv::kStandbyLevel) {
-      return context_.Answer(request,
-                             kv::Failure(kv::Code::kInvalidArgument,
-                                         "the feature level is too low"));
-    }
     if (change.step == kv::ChangeStandby::Step::kDescribe) {
       return Serve(std::move(request), kv::DescribeCluster());
     }
@@ -294,20 +284,9 @@ class BackupTask final : public ReplicaTask {
     Change(std::move(request), change);
   }
 
-  bool HasNamespaceLevel(Operation& request) {
-    if (!HasDirectory(request)) return false;
-    if (context_.machine().directory()->feature_level >= kv::kNamespaceLevel) {
-      return true;
-    }
-    ReplyToBackup(context_, request,
-                  {absl::StrCat("the cluster is below feature level ",
-                                kv::kNamespaceLevel)});
-    return false;
-  }
-
   void Serve(Operation request, const kv::ListNamespaces& /*list*/) {
     auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
-      if (!HasNamespaceLevel(asked)) return;
+      if (!HasDirectory(asked)) return;
       const auto map = context_.machine().directory();
       kv::BackupAnswer answer;
       answer.namespaces.assign(map->namespaces.begin(), map->namespaces.end());
@@ -317,17 +296,12 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::RestoreNamespace& restored) {
-    if (!HasNamespaceLevel(request)) return;
+    if (!HasDirectory(request)) return;
     Change(std::move(request), kv::AddNamespace{restored.settings});
   }
 
   void Serve(Operation request, const kv::RestoredFrom& from) {
     if (!HasDirectory(request)) return;
-    if (context_.machine().directory()->feature_level < kv::kBudgetLevel) {
-      return context_.Answer(
-          request, kv::Failure(kv::Code::kInvalidArgument,
-                               "the cluster does not record its restores yet"));
-    }
     auto then = [this, from](Operation& asked, const kv::Result& /*ok*/) {
       std::string record;
       const absl::Status read =

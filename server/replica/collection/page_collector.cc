@@ -28,7 +28,6 @@ bool PageCollector::MayCollect() const {
   const MapHolder::Map map = context_.map();
   const kv::StateMachine& machine = context_.machine();
   return leads_ && context_.ready() && machine.slots() != nullptr &&
-         map->feature_level >= kv::kCollectionLevel &&
          (!map->restore.running ||
           (KV739_PLANTED(B8_pages_collected_between_steps) &&
            map->restore.standby.complete()) ||

@@ -30,12 +30,11 @@ class SweepTask final : public ReplicaTask {
   void Step() {
     const kv::StateMachine& machine = context_.machine();
     const bool has_expiries = machine.clock().has_expiries;
-    if (machine.level() < kv::kBudgetLevel) {
-      if ((has_expiries || machine.feed().subscribed() ||
-           machine.session_bytes() > kv::kMaxBytesOfSession) &&
-          context_.map()->feature_level >= kv::kBudgetLevel) {
+    if (machine.level() < kv::kGroupLevel) {
+      if (has_expiries || machine.feed().subscribed() ||
+          machine.session_bytes() > kv::kMaxBytesOfSession) {
         next_sweep_ = context_.now();
-        Propose(kv::RaiseGroupLevel{kv::kBudgetLevel}, 1);
+        Propose(kv::RaiseGroupLevel{kv::kGroupLevel}, 1);
       }
       return;
     }

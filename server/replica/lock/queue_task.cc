@@ -121,10 +121,7 @@ class QueueTask final : public ReplicaTask {
 
   // Followers keep the waiter's place for `nanos`, in case they become leader.
   void Replicate(const Id& id, uint64_t nanos) {
-    if (context_.map()->feature_level < kv::kBudgetLevel ||
-        KV739_PLANTED(J3_followers_know_no_waiters)) {
-      return;
-    }
+    if (KV739_PLANTED(J3_followers_know_no_waiters)) return;
     std::string payload = {1, 0};  // format and type
     kv::AppendFixed64(&payload, context_.group().value());
     kv::AppendBytes(&payload, id.first);

@@ -17,8 +17,7 @@ bool SourceAborts(const kv::ClusterMap& map, const kv::SlotMove& move,
     return move.cancelled ||
            (to != nullptr && to->state == kv::GroupState::kDraining);
   }
-  // An older destination would keep an import that the map no longer has.
-  return move.cancelled && map.feature_level >= kv::kPlanLevel;
+  return move.cancelled;
 }
 
 }  // namespace

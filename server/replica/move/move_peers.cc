@@ -8,7 +8,6 @@ namespace kv739::server {
 
 void MovePeers::Poll(const kv::ClusterMap& map, const PaceRequest& request,
                      uint64_t now, Requests* requests) {
-  if (map.feature_level < kv::kPlanLevel) return;
   const kv::GroupInfo* source = map.FindGroup(request.group);
   const kv::GroupInfo* destination = map.FindGroup(request.destination);
   if (source == nullptr || destination == nullptr) return;

@@ -188,15 +188,11 @@ class MoveTask final : public ReplicaTask, public WriteGate {
     }
   }
 
-  // The state may know of the feature level before this server's map does.
   void SetTime(kv::SlotChange* change) const {
     if (auto* page = std::get_if<kv::ImportPage>(change)) {
       if (page->handover) page->now = context_.now();
     }
-    auto* fence = std::get_if<kv::Fence>(change);
-    if (fence != nullptr &&
-        (context_.map()->feature_level >= kv::kDataModelLevel ||
-         context_.machine().clock().set_at)) {
+    if (auto* fence = std::get_if<kv::Fence>(change)) {
       fence->now = context_.now();
     }
   }

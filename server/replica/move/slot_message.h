@@ -72,8 +72,7 @@ struct WriteLimit {
   bool operator==(const WriteLimit&) const = default;
 };
 
-// The leader of the destination polls the members of both groups, from feature
-// level kv::kPlanLevel on.
+// The leader of the destination polls the members of both groups.
 struct PaceRequest {
   raft::GroupId group = raft::kNoGroup;  // the source or the destination
   uint64_t move = 0;

@@ -113,7 +113,6 @@ SlotMover::Steps SlotMover::Decide(const View& view) {
   now_ = view.now;
   pace_.Advance(now_, view.now_nanos, view.busy || peers_.ClientsBusy(now_));
   pace_.SetWorking(false);
-  if (view.map.feature_level < 1) return steps;
   busy_ = view.table == nullptr || !view.table->exports.empty() ||
           !view.table->imports.empty();
   for (const kv::SlotMove& move : view.map.moves) {

@@ -209,8 +209,7 @@ void TransactionCoordinator::Begin(const RunPointer& run) {
   attempts_[run->id] = run;
   run->collecting = true;
   run->calls.front().answered = !run->only_reads;
-  run->peeking = std::exchange(run->may_peek, false) && run->only_reads &&
-                 context_.map()->feature_level >= kv::kPeekLevel;
+  run->peeking = std::exchange(run->may_peek, false) && run->only_reads;
   if (run->peeking) return PeekOwnPart(run);
   SendParts(run);
   if (run->only_reads) ReadOwnPart(run);
@@ -291,10 +290,8 @@ void TransactionCoordinator::Send(const RunPointer& run, Call* call) {
       .waited_ms = (now - std::min(now, run->since_nanos)) / kMilli,
       .timeout_ms =
           (run->deadline_nanos - std::min(now, run->deadline_nanos)) / kMilli,
-      .joins_hashes = run->only_reads ? run->joins_hashes()
-                                      : run->LogJoinsHashes(*context_.map()),
-      .only_removes = !run->request.adds_data &&
-                      context_.map()->feature_level >= kv::kLedgerLevel};
+      .joins_hashes = run->joins_hashes(),
+      .only_removes = !run->request.adds_data};
   call->node = context_.mail().Ask(call->group, item);
   call->part = std::move(std::get<PartRequest>(item).prepare.part);
   call->heard_nanos = now;
@@ -413,7 +410,7 @@ void TransactionCoordinator::Decide(const RunPointer& run) {
   entry.map_epoch = run->pieces ? run->pieces->map_epoch : request.map_epoch;
   entry.sets_expiry = request.sets_expiry;
   entry.adds_data = request.adds_data;
-  entry.joins_hashes = run->LogJoinsHashes(*context_.map());
+  entry.joins_hashes = run->joins_hashes();
   entry.weight = static_cast<uint32_t>(decide.own.size());
   if (KV739_PLANTED(X3_forgotten_while_proposed)) attempts_.erase(run->id);
   context_.Propose(std::move(entry), [this, run](kv::Result result) {
@@ -435,7 +432,7 @@ void TransactionCoordinator::OnDecided(const RunPointer& run,
     run->id = {};
     if (!run->request.IsWrite()) result.code = kv::Code::kUnavailable;
   }
-  // The log evaluates a read with intents, and joins no hash below kJoinLevel.
+  // A participant may have returned the root of a hash that it could not join.
   if (!run->request.IsWrite() && run->joins_hashes() &&
       result.transaction != nullptr &&
       absl::c_any_of(result.transaction->results, [](const kv::Item& item) {

@@ -60,9 +60,6 @@ struct TransactionCoordinator::Run {
            request.payload().size() >= kv::kLargeValueBytes;
   }
   bool joins_hashes() const { return request.extension == nullptr; }
-  bool LogJoinsHashes(const kv::ClusterMap& map) const {
-    return joins_hashes() && map.feature_level >= kv::kJoinLevel;
-  }
   // The peeks of all other groups must precede a group's confirmed read. Home
   // peeks first, so a single participant need not wait for a second request.
   PartRequest::Mode mode() const {

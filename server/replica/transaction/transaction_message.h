@@ -27,7 +27,7 @@ struct PartRequest {
   // A read sends it as `after_conflict`, which only a prepare has. A prepare
   // has it from feature level 14 on.
   bool joins_hashes = false;
-  // A full disk accepts it, whatever its steps are. From kv::kLedgerLevel on.
+  // A full disk accepts it, whatever its steps are.
   bool only_removes = false;
 };
 

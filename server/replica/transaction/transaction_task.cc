@@ -55,8 +55,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   void OnMessage(raft::NodeId from, absl::string_view payload) override {
     std::optional<TransactionMessage> message =
         DecodeTransactionMessage(payload);
-    if (!message || context_.stopped() ||
-        context_.map()->feature_level < kv::kDataModelLevel ||
+    if (!message || context_.stopped() || !context_.map()->opened() ||
         context_.recovery().IsClosed(context_.group())) {
       return;
     }

@@ -16,8 +16,6 @@ namespace kv739::test {
 absl::Status StartForDataModel(Cluster& cluster) {
   KV739_RETURN_IF_FAILED(cluster.Start());
   const bool ready = Eventually([&] {
-    const auto map = cluster.NewestMap();
-    if (!map.ok() || map->feature_level() < kv::kDataModelLevel) return false;
     const auto paused = RunCommand(
         {CommandProgram(), "-c", cluster.config(), "rebalance", "pause"});
     return paused.ok() && paused->code == 0;

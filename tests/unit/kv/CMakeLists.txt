@@ -1,6 +1,6 @@
 # Tests of this folder.
 kv739_tests(kv_tests PREFIX kv_
-  TESTS command_test.cc directory_test.cc state_machine_test.cc scan_test.cc exactly_once_test.cc
+  TESTS command_test.cc directory_test.cc old_rules_test.cc state_machine_test.cc scan_test.cc exactly_once_test.cc
     session_table_test.cc replay_test.cc snapshot_test.cc session_check_test.cc session_owner_test.cc
     snapshot_content_test.cc directory_groups_test.cc slots_test.cc slot_move_test.cc
     backup_state_test.cc data_model_replay_test.cc transaction_rules_test.cc watch_start_test.cc

@@ -106,7 +106,7 @@ class StandbyStateTest : public ::testing::Test {
 
   StandbyStateTest()
       : map_(InitialClusterMap(*ParseClusterFile("a:1\nb:1\nc:1\n", "test"))) {
-    map_.feature_level = kStandbyLevel;
+    map_.feature_level = kFeatureLevel;
   }
 
   // A change that is accepted can be repeated, and its map can be stored.
@@ -188,9 +188,6 @@ TEST_F(StandbyStateTest, NeedsItsLevelAndKeepsItsBytes) {
   EXPECT_EQ(absl::BytesToHexString(
                 EncodeFields(Standby{1, "t", "r", 2, 3, 4, "d", true, false})),
             "010174017202030401640100");
-  --map_.feature_level;
-  EXPECT_FALSE(Apply(Of(Step::kDemote, 0)));
-  ++map_.feature_level;
   ASSERT_TRUE(Apply(Of(Step::kDemote, 0)));
   EXPECT_EQ(EncodeClusterMap(map_)[0], 13);
 }

@@ -195,15 +195,13 @@ TEST(CommandWithOldValue, HasOneForm) {
   EXPECT_FALSE(DecodeCommand(EncodeCommand(put)).ok());
 }
 
-// Servers below feature level 4 must never meet operation 12.
-TEST(Command, OnlyActionsOfLevelFourUseTheGeneralOperation) {
+TEST(Command, TheRowOfAnActionSaysWhetherItsOperationIsTimed) {
   for (const Label label : AllLabels()) {
     if (label.IsRead() || label.IsLongPoll()) continue;
     Request request{{label.action}};
     if (label.variant) request.options.Set(Option::kIfVersion, 1);
     const Command command = CommandOf(request, 1);
-    EXPECT_EQ(command.op >= Op::kStep, request.level() >= kRequestLevel)
-        << label.name();
+    EXPECT_EQ(IsTimed(command.op), request.IsTimed()) << label.name();
     EXPECT_EQ(ActionOf(command), label.action);
   }
 }

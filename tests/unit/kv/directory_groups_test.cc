@@ -144,9 +144,6 @@ TEST_F(DirectoryGroupsTest, GroupsThatCannotBeAreNotFormed) {
       HasSubstr("h5:5000 is already a member of group 0"));
   EXPECT_THAT(Do(FormGroup{GroupId(1), NodeId(6), Ids({6, 7}), {}}).message(),
               HasSubstr("fewer than 3"));
-  map_.feature_level = 0;
-  EXPECT_THAT(Do(FormGroup{GroupId(1), NodeId(6), five, {}}).message(),
-              HasSubstr("feature level"));
 }
 
 TEST_F(DirectoryGroupsTest, ADrainedGroupIsClosedWithoutSlotsAndItsIdIsGone) {

@@ -315,7 +315,7 @@ TEST_P(ExactlyOnce, SessionThatHoldsTooMuchMustRaiseItsFloor) {
 }
 
 TEST_P(ExactlyOnce, LargeOldValuesGoBeforeSessionsDo) {
-  group_.Do(Op::kControl, "", EncodeControl(RaiseGroupLevel{kBudgetLevel}));
+  group_.Do(Op::kControl, "", EncodeControl(RaiseGroupLevel{kGroupLevel}));
   const SessionId small = group_.OpenSession();
   group_.Do(Make(Op::kPut, "a", small, 1, 1));
   const std::string value(kMaxValueBytes, 'x');
@@ -326,7 +326,7 @@ TEST_P(ExactlyOnce, LargeOldValuesGoBeforeSessionsDo) {
     group_.Do(Make(Op::kPut, value, session, 1, 1));
   }
   group_.Restart();
-  EXPECT_EQ(group_.machine().level(), kBudgetLevel);
+  EXPECT_EQ(group_.machine().level(), kGroupLevel);
   EXPECT_LE(group_.machine().session_bytes(), kMaxSessionBytes);
   EXPECT_TRUE(group_.Do(Make(Op::kPut, "a", small, 1, 1)).duplicate);
   EXPECT_TRUE(group_.Do(Make(Op::kPut, value, large.back(), 1, 1)).duplicate);

@@ -159,7 +159,6 @@ TEST_P(JoinedHashTest, RepeatedIncrementsAddUpOrAreRejectedTogether) {
   count.branches[kThen].assign(3, {Action::kIncrement, "n"});
   count.branches[kThen][2].options.Set(Option::kMax, 5);
   EXPECT_FALSE(ValidateTransaction(count).ok());
-  EXPECT_EQ(Of(count).level(), kRepeatedWriteLevel);
   EXPECT_EQ(Commit(Of(count)).transaction->results[2].value, "3");
   EXPECT_EQ(Commit(Of(count)).code, Code::kOutOfRange);
   EXPECT_EQ(group_.Get("n"), "3");

@@ -20,7 +20,7 @@ class NamespaceChange : public ::testing::Test {
  protected:
   NamespaceChange()
       : map_(InitialClusterMap(*ParseClusterFile("a:1\nb:1\nc:1\n", "file"))) {
-    map_.feature_level = kNamespaceLevel;
+    map_.feature_level = kFeatureLevel;
   }
 
   // The change and the map both pass through their encodings.
@@ -112,17 +112,6 @@ TEST_F(NamespaceChange, TheMarkFollowsUsageAndQuota) {
   Accept(MarkNamespace{"p/", {12, 0}});
   Accept(MarkNamespace{"p/", {3, 0}});
   EXPECT_FALSE(map_.namespaces[0].full);
-}
-
-TEST_F(NamespaceChange, NeedsItsFeatureLevel) {
-  map_.feature_level = kNamespaceLevel - 1;
-  for (const DirectoryChange& change : std::vector<DirectoryChange>{
-           AddNamespace{{"a", "p"}}, ChangeNamespace{"a"}, RemoveNamespace{"a"},
-           MarkNamespace{"p", {}}}) {
-    Reject(change, "feature level 8");
-  }
-  map_.namespaces.push_back({{"a", "p"}});
-  EXPECT_FALSE(CheckClusterMap(map_).ok());
 }
 
 TEST_F(NamespaceChange, TheirBytesDoNotChange) {

@@ -81,8 +81,6 @@ TEST(TransactionRequest, CopiesShareOneDecodedTransaction) {
   const Request made = *TransactionRequest(transaction);
   Request received{{made.action, made.key}};
   received.SetPayload(made.payload());
-  EXPECT_EQ(made.level(), kValueTypeLevel);
-  EXPECT_EQ(received.level(), kValueTypeLevel);
   EXPECT_EQ(Request(received).As<Transaction>(), received.As<Transaction>());
   EXPECT_EQ(*received.As<Transaction>(), transaction);
 }

@@ -86,34 +86,14 @@ TEST(ValueTypeFormat, ChecksumsCoverTheType) {
   EXPECT_NE(of_bytes.persistent, of_hash.persistent);
 }
 
-TEST(ValueTypeRequests, NeedTheirLevelAlsoInATransaction) {
-  const std::pair<Request, std::string> cases[] = {
-      {HashPut(), " with a hash"},
-      {FlaggedWrite(Action::kPut, {Option::kKeepTtl}), " with keep_ttl"},
-      {FlaggedWrite(Action::kIncrement, {Option::kRenewTtl}, "", 5),
-       " with renew_ttl"}};
-  for (const auto& [alone, with] : cases) {
-    for (const Request& request : {alone, AloneInTransaction(alone)}) {
-      EXPECT_TRUE(Validate(request).ok());
-      EXPECT_EQ(request.level(), kValueTypeLevel);
-      EXPECT_EQ(NeedsLevel(request), absl::StrCat(request.row().name, with,
-                                                  " needs feature level 9"));
-    }
-  }
-  EXPECT_EQ(AloneInTransaction(FlaggedWrite(Action::kPut, {}, "", 5)).level(),
-            kDataModelLevel);
-}
-
 TEST(ValueTypeRequests, APutStoresTheAttributesOfAnItem) {
   Item item{.value = OneFieldHash(), .version = 7};
   EXPECT_EQ(PutOptions(item), Options());
   item.ttl_ms = 5;
   item.expiry = 9;
-  EXPECT_STREQ(PutOptions(item).newest().phrase, "a time to live");
   item.type = ValueType::kHash;
   EXPECT_EQ(PutOptions(item.View()),
             FlaggedWrite(Action::kPut, {Option::kHash}, "", 5).options);
-  EXPECT_STREQ(PutOptions(item).newest().phrase, "a hash");
 }
 
 TEST(ValueTypeRequests, ATimeToLiveIsWithinTheBoundsOfItsRow) {

@@ -57,13 +57,6 @@ auto MetadataCall(const std::string& server, const Request& change) {
 http::Response NamespaceAnswerOf(const absl::Status& status) {
   if (absl::IsInvalidArgument(status)) return BadRequest(status);
   if (absl::IsNotFound(status)) return NoSuchNamespace();
-  // The leader of group 0 is older than this server.
-  if (absl::IsUnimplemented(status)) {
-    return http::Error(
-        409, "refused",
-        absl::StrCat("namespaces require feature level ", kv::kNamespaceLevel),
-        "upgrade all servers; /v1/status shows their levels");
-  }
   return AnswerOf(status);
 }
 

@@ -39,15 +39,6 @@ std::optional<std::string> FolderListing::AddInOrder(const kv::ScanPage& page) {
   return next;
 }
 
-// A name that is dropped sorts after all that stay, and so it never returns:
-// the counts of the remaining folders are exact.
-void FolderListing::AddUnordered(absl::string_view key) {
-  Add(key);
-  if (items_.size() <= limit_) return;
-  items_.erase(std::prev(items_.end()));
-  truncated_ = true;
-}
-
 size_t FolderListing::bytes() const {
   constexpr size_t kNodeBytes = 96;
   return items_.size() * (kv::kMaxKeyBytes + kNodeBytes);

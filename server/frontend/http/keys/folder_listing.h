@@ -32,14 +32,11 @@ class FolderListing {
   // Takes the next page of a range. Returns the key to continue from, which is
   // after all keys of the listed folders, or none if no name is left.
   std::optional<std::string> AddInOrder(const kv::ScanPage& page);
-  // Takes a key of a scan.
-  void AddUnordered(absl::string_view key);
 
   const std::string& prefix() const { return prefix_; }
   const std::string& delimiter() const { return delimiter_; }
   const std::map<std::string, Item>& items() const { return items_; }
   bool full() const { return items_.size() == limit_; }
-  bool truncated() const { return truncated_; }  // by AddUnordered()
   // An upper bound of the memory that the names take.
   size_t bytes() const;
 
@@ -52,7 +49,6 @@ class FolderListing {
   const std::string delimiter_;
   const size_t limit_;
   std::map<std::string, Item> items_;
-  bool truncated_ = false;
 };
 
 }  // namespace kv739::http_frontend

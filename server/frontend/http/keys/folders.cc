@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "kv/request/key_walk.h"
+#include "kv/request/range.h"
 #include "kv/text/value_json.h"
 #include "server/base/clock.h"
 #include "server/frontend/http/answer.h"
@@ -26,8 +26,6 @@ namespace {
 constexpr int kMostSlowFolderPages = 16;
 constexpr uint32_t kShortFolderPage = 100;
 constexpr absl::Duration kFolderRangeTime = absl::Seconds(1);
-constexpr uint64_t kMostFolderKeys = 100'000;
-constexpr absl::Duration kFolderScanTime = absl::Seconds(2);
 // A scan without values does not report their sizes, so the listed keys are
 // read: a few at a time, and only up to these bounds.
 constexpr size_t kSizesAtOnce = 8;
@@ -57,23 +55,14 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
         KeyClient::Callback::kSlow);
   }
 
-  void ReadPage() {
-    client_.Execute(
-        scan_.Next(),
-        [self = shared_from_this()](kv::Result& result) {
-          self->OnPage(result);
-        },
-        KeyClient::Callback::kSlow);
-  }
-
  private:
   struct Key {
     const std::string* name = nullptr;
     std::optional<size_t> bytes;
   };
 
-  bool MayGoOn(absl::Duration at_most) {
-    return server::MonotonicTime() < started_ + at_most &&
+  bool MayGoOn() {
+    return server::MonotonicTime() < started_ + kFolderRangeTime &&
            (listing_.bytes() <= http::kUncountedBytes ||
             memory_->TryGrow(&lease_, listing_.bytes()));
   }
@@ -87,23 +76,13 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
     if (kv::IsSlow(method)) ++slow_pages_;
     next_key_ = listing_.AddInOrder(page);
     if (!next_key_ || listing_.full() || slow_pages_ == kMostSlowFolderPages ||
-        !MayGoOn(kFolderRangeTime)) {
+        !MayGoOn()) {
       return StartMeasuring();
     }
     range.from = *next_key_;
     const bool skipped = range.from != page.next_from;
     range.max_keys = skipped && !kv::IsSlow(method) ? kShortFolderPage : 0;
     ReadRange(std::move(range));
-  }
-
-  void OnPage(const kv::Result& result) {
-    if (!scan_.Add(result)) return reply_(Failure(result));
-    for (const kv::ScanPage::Entry& entry : result.page->entries) {
-      listing_.AddUnordered(entry.key);
-    }
-    scan_stopped_ = scan_.more();
-    if (!scan_.done() && MayGoOn(kFolderScanTime)) return ReadPage();
-    StartMeasuring();
   }
 
   void StartMeasuring() {
@@ -144,7 +123,7 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
       if (!item.is_folder) continue;
       folders.push_back({{"name", ValueJson(name)},
                          {"keys", item.keys},
-                         {"exact", !item.skipped && !scan_stopped_}});
+                         {"exact", !item.skipped}});
     }
     Json keys = Json::array();
     for (const Key& key : keys_) {
@@ -155,7 +134,7 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
                  {"delimiter", ValueJson(listing_.delimiter())},
                  {"folders", std::move(folders)},
                  {"keys", std::move(keys)},
-                 {"complete", !scan_stopped_ && !listing_.truncated()}};
+                 {"complete", true}};
     AddContinuation(next_key_.has_value(), next_key_.value_or(""), &json);
     if (method_) AddRangeMethod(*method_, &json);
     lease_ = {};
@@ -169,16 +148,9 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
   http::MemoryBudget::Lease lease_;  // for listing_
   http::Reply reply_;
   absl::Time started_ = server::MonotonicTime();  // the listing, then the sizes
-  // Of a range.
   std::optional<kv::RangeMethod> method_;
   std::optional<std::string> next_key_;
   int slow_pages_ = 0;
-  // Of a scan.
-  kv::KeyWalk scan_{
-      kv::KeyWalk::Kind::kList,
-      kv::ScanPageRequest({.prefix = listing_.prefix(), .keys_only = true}),
-      kMostFolderKeys};
-  bool scan_stopped_ = false;  // before its end
   std::vector<Key> keys_;
   std::atomic<size_t> reading_{0};
   std::atomic<uint64_t> sized_bytes_{0};
@@ -186,8 +158,8 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 
 }  // namespace
 
-void ListFolder(uint32_t feature_level, const KeyClient& client,
-                const RouteRequest& request, http::Reply reply) {
+void ListFolder(const KeyClient& client, const RouteRequest& request,
+                http::Reply reply) {
   const Parameters& parameters = request.parameters;
   auto range = ParseRange(parameters);
   if (!range.ok()) return reply(BadRequest(range.status()));
@@ -198,10 +170,6 @@ void ListFolder(uint32_t feature_level, const KeyClient& client,
                     delimiter == nullptr ? "/" : *delimiter,
                     parameters.Count("limit").value_or(kDefaultPage)),
       parameters.Flag("long_keys"), request.response_memory, std::move(reply));
-  if (feature_level < kv::kNamespaceLevel &&
-      parameters.Text("cursor").empty()) {
-    return scan->ReadPage();
-  }
   scan->ReadRange(*std::move(range));
 }
 

@@ -1,12 +1,9 @@
 // /v1/folders: the keys with a prefix, grouped by a delimiter.
 //
 // It reads a range in key order, and skips the rest of a folder that does not
-// end within a page. Below the feature level of ranges it scans the whole
-// prefix, up to a bound on keys and time.
+// end within a page.
 #ifndef KV739_SERVER_FRONTEND_HTTP_KEYS_FOLDERS_H_
 #define KV739_SERVER_FRONTEND_HTTP_KEYS_FOLDERS_H_
-
-#include <cstdint>
 
 #include "server/frontend/http/key_client.h"
 #include "server/frontend/http/request.h"
@@ -14,8 +11,8 @@
 
 namespace kv739::http_frontend {
 
-void ListFolder(uint32_t feature_level, const KeyClient& client,
-                const RouteRequest& request, http::Reply reply);
+void ListFolder(const KeyClient& client, const RouteRequest& request,
+                http::Reply reply);
 
 }  // namespace kv739::http_frontend
 

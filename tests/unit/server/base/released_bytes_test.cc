@@ -309,15 +309,9 @@ void ReleasedBytes::AddSlots() {
 void ReleasedBytes::AddReports() {
   AddAll<LoadReport>("load", {{5, {{kGroup, 6, {{7, 8}}, 9}}}},
                      DecodeLoadReport, EncodeLoadReport);
-  const RoomReport first = {5, {{kGroup, 6}}, {{2, 8192}, {9, 4096}}};
-  RoomReport second = first;
-  second.epoch = 7;
-  second.reserve_bytes = 8;
-  second.stored_permille = 9;
-  RoomReport third = second;
-  third.credit_bytes = -10;
-  AddAll<RoomReport>("room", {first, second, third}, DecodeRoomReport,
-                     EncodeRoomReport);
+  const RoomReport room = {5,  {{kGroup, 6}}, {{2, 8192}, {9, 4096}}, 7, 8, 9,
+                           -10};
+  AddAll<RoomReport>("room", {room}, DecodeRoomReport, EncodeRoomReport);
   const auto caller = std::make_shared<const Principal>(
       Principal{"ann", {{Role::kWriter, "p/"}}, "c", 5, "t"});
   AddAll<Requester>("requester", {{nullptr, "a:1"}, {caller, "a:1"}},

@@ -53,10 +53,6 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
     }
     return nullptr;
   }
-  Route FoldersAt(uint32_t feature_level) {
-    map_->feature_level = feature_level;
-    return Row("GET", "/v1/folders");
-  }
 
   void Begin(const Route& route, const std::string& query) {
     http::Request request;
@@ -89,7 +85,7 @@ class RangeRoutesTest : public ::testing::Test, public server::CallForwarder {
     return End(code).status;
   }
   Json Folders(const std::string& query) {
-    Begin(FoldersAt(kv::kNamespaceLevel), query);
+    Begin(Row("GET", "/v1/folders"), query);
     return Json::parse(End().body);
   }
 
@@ -244,18 +240,6 @@ TEST_F(RangeRoutesTest, AFolderAtTheEndOfItsPrefixEndsTheListing) {
   Json page = Folders("prefix=a/&delimiter=%ff");
   EXPECT_EQ(page["folders"].size(), 1u);
   EXPECT_EQ(page["more"], false);
-}
-
-TEST_F(RangeRoutesTest, FoldersAreScannedBelowTheLevelOfRanges) {
-  keys_ = {"a/1/x", "a/1/y", "a/2", "a/3"};
-  Begin(FoldersAt(kv::kNamespaceLevel - 1), "prefix=a/&limit=2");
-  EXPECT_TRUE(calls_.at(0).operation.IsScan());
-  Json page = Json::parse(End().body);
-  EXPECT_EQ(page["folders"],
-            Json::parse(R"([{"name": "a/1/", "keys": 2, "exact": true}])"));
-  EXPECT_EQ(page["keys"].size(), 1u);
-  EXPECT_EQ(page["complete"], false);
-  EXPECT_TRUE(page["cursor"].is_null());
 }
 
 TEST_F(RangeRoutesTest, AFullNamespaceIsInsufficientStorage) {

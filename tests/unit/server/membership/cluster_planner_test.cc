@@ -220,14 +220,6 @@ TEST(ClusterPlannerTest, SparesAreKeptForWhoIsAwayAndForWhoWantsThem) {
   EXPECT_NE(As<kv::FormGroup>(world.Wait(3)), nullptr);
 }
 
-TEST(ClusterPlannerTest, WithoutTheFeatureLevelNothingIsDone) {
-  PlannerWorld world(5);
-  world.map.feature_level = 0;
-  world.Join(100, 5);
-  EXPECT_FALSE(world.Wait(3 * kCalm));
-  EXPECT_EQ(world.status().state, PlannerState::kOff);
-}
-
 TEST(ClusterPlannerTest, AGroupWhoseFirstServerIsLostBeginsWithAnother) {
   PlannerWorld world(5);
   world.Join(100, 5);
@@ -318,7 +310,7 @@ TEST(ClusterPlannerTest, HostsAreSpreadAtOnceOnlyAfterTheFirstStart) {
   for (int i = 0; i < 3; ++i) {
     world.map.nodes[i].address = {"h0", static_cast<uint16_t>(5000 + i)};
   }
-  ASSERT_TRUE(world.Do(kv::RaiseLevel{kv::kHostLevel, 0, 1}).ok());
+  ASSERT_TRUE(world.Do(kv::RaiseLevel{kv::kFeatureLevel, 0, 1}).ok());
   const kv::ClusterMap first = world.map;
   EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(2)), nullptr);
   EXPECT_FALSE(world.Wait(2 * kCalm));

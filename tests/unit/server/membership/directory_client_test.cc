@@ -46,24 +46,5 @@ TEST(DirectoryClient, ALeaderThatTheMapDoesNotHaveHearsItself) {
   EXPECT_FALSE(wires.told.contains(self.value()));
 }
 
-TEST(DirectoryClient, ANamespaceBelowItsLevelNamesTheOldServers) {
-  kv::ClusterMap map =
-      kv::InitialClusterMap(*kv::ParseClusterFile("a:1\nb:1\nc:1\n", "test"));
-  map.feature_level = kv::kNamespaceLevel - 1;
-  MapHolder maps(std::make_shared<const kv::ClusterMap>(map));
-  DirectoryWires wires;
-  DirectoryClient client(
-      map.nodes[0].id, &maps, &wires, Clock::Real(),
-      [](const std::vector<Operation>&) { ADD_FAILURE() << "proposed"; });
-  client.levels().Said(map.nodes[1].id, kv::kNamespaceLevel);
-  client.levels().Said(map.nodes[2].id, kv::kNamespaceLevel - 1);
-  absl::Status status;
-  client.Propose(
-      kv::AddNamespace{{"a", "p/"}},
-      [&](const DirectoryAnswer& answer) { status = answer.status; });
-  EXPECT_EQ(status, absl::FailedPreconditionError(
-                        "namespaces require feature level 8: upgrade c:1"));
-}
-
 }  // namespace
 }  // namespace kv739::server

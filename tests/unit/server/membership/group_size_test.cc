@@ -34,7 +34,7 @@ class GroupSize : public ::testing::Test {
  protected:
   void Begin(const std::string& header, size_t servers) {
     map_ = FirstMap(header, servers);
-    Apply(kv::RaiseLevel{kv::kGroupSizeLevel, 0, 1});
+    Apply(kv::RaiseLevel{kv::kFeatureLevel, 0, 1});
   }
   void Apply(const kv::DirectoryChange& change) {
     const auto after = kv::ApplyDirectoryChange(
@@ -129,7 +129,7 @@ TEST_F(GroupSize, AChangeNeedsItsLevelAndLeavesTheGroups) {
     return kv::ApplyDirectoryChange(&map_, kv::SetGroupSize{size}).status();
   };
   EXPECT_TRUE(set(5).ok());
-  EXPECT_TRUE(absl::IsFailedPrecondition(set(3)));
+  EXPECT_TRUE(absl::IsUnavailable(set(3)));
   Begin("", 5);
   EXPECT_TRUE(absl::IsInvalidArgument(set(4)));
   Apply(kv::SetGroupSize{3});

@@ -28,7 +28,8 @@ void Apply(const kv::DirectoryChange& change, kv::ClusterMap* map) {
 
 // One server for each letter, which is its host. The level rises by `levels`.
 kv::ClusterMap Begun(const std::string& hosts,
-                     const std::vector<uint32_t>& levels = {kv::kHostLevel}) {
+                     const std::vector<uint32_t>& levels = {
+                         kv::kFeatureLevel}) {
   std::string text;
   for (size_t i = 0; i < hosts.size(); ++i) {
     absl::StrAppend(&text, hosts.substr(i, 1), ":", 5000 + i, "\n");
@@ -63,9 +64,7 @@ TEST(Hosts, ANewClusterIsSpread) {
 
 TEST(Hosts, AnUpgradedClusterIsSpreadOnlyOnRequest) {
   kv::ClusterMap map = Begun("aaabbbcccdddeee", {13});
-  EXPECT_TRUE(absl::IsFailedPrecondition(
-      kv::ApplyDirectoryChange(&map, kv::SpreadOverHosts{}).status()));
-  Apply(kv::RaiseLevel{kv::kHostLevel}, &map);
+  Apply(kv::RaiseLevel{kv::kFeatureLevel}, &map);
   EXPECT_EQ(RisksAfterExchanges(&map), "ace");
   EXPECT_THAT(HostRiskNotice(map, "a"),
               ::testing::HasSubstr("rebalance hosts"));
@@ -90,7 +89,7 @@ TEST(Hosts, ZonesTakePrecedence) {
 }
 
 TEST(Hosts, AReplacementComesFromAnotherHost) {
-  kv::ClusterMap map = Begun("aabbcabd", {13, kv::kHostLevel});
+  kv::ClusterMap map = Begun("aabbcabd", {13, kv::kFeatureLevel});
   const auto changes = PlanRemoval(map, {map.nodes[4].id}, IsThere);
   ASSERT_TRUE(changes.ok()) << changes.status();
   const raft::NodeId on_d = map.nodes[7].id;

@@ -43,7 +43,7 @@ class RemovalPlanTest : public ::testing::Test {
     map_ = {};
     away_.clear();
     map_.cluster_id = map_.epoch = 1;
-    map_.feature_level = kv::kPlanLevel;
+    map_.feature_level = kv::kFeatureLevel;
     map_.groups_per_five = per_five;
     for (uint64_t n : Range(1, servers)) map_.nodes.push_back(NodeAt(n, n));
     for (const Numbers& voters : groups) {
@@ -201,17 +201,6 @@ TEST_F(RemovalPlanTest, ALostGroupCanGoOnlyIfItHasNoSlots) {
               ::testing::HasSubstr("without a live majority"));
   Empty(raft::GroupId(1));
   EXPECT_EQ(After(Range(6, 10)), Layout{Range(1, 5)});
-}
-
-TEST_F(RemovalPlanTest, BelowThePlanLevelNoGroupWaits) {
-  MakeFives(3, 1);
-  map_.feature_level = kv::kPlanLevel - 1;
-  EXPECT_THAT(Remove(Range(1, 5)).message(),
-              ::testing::HasSubstr("requires feature level 3"));
-  ASSERT_EQ(Remove({1, 2, 3, 6, 7, 8}), absl::OkStatus());
-  EXPECT_THAT(Undo({1}).message(),
-              ::testing::HasSubstr("requires feature level 3"));
-  EXPECT_EQ(Complete(), (Layout{{4, 5, 16}, Range(11, 15)}));
 }
 
 TEST_F(RemovalPlanTest, AThousandServersAreHalved) {

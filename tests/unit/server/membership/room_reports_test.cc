@@ -39,7 +39,7 @@ kv::ClusterMap ThreeGroups() {
     map.groups.push_back(group);
   }
   map.epoch = 1;
-  map.feature_level = kv::kPlanLevel;
+  map.feature_level = kv::kFeatureLevel;
   map.slots.assign(1024, GroupId(2));
   map.slots.resize(kv::kSlotCount, GroupId(0));
   return map;
@@ -61,19 +61,19 @@ kv::ClusterMap WithMove(kv::ClusterMap map, kv::Slot first, kv::Slot count,
 }
 
 TEST(RoomReportsTest, ReportsTravelWholeOrNotAtAll) {
-  const RoomReport older{1000,
-                         {{GroupId(0), 5}, {GroupId(300), 1 << 30}},
-                         {{0, 4096}, {7, 4096 * 300}, {4095, 4096}}};
-  const RoomReport newer{1000, {{GroupId(0), 5}}, {{7, 13}}, 9, 2000, 350};
-  EXPECT_EQ(EncodeRoomReport(older)[0], 1) << "older servers read no other";
-  for (const RoomReport& report : {older, newer}) {
-    const std::string bytes = EncodeRoomReport(report);
-    EXPECT_EQ(*DecodeRoomReport(bytes), report);
-    for (size_t size = 0; size < bytes.size(); ++size) {
-      EXPECT_FALSE(DecodeRoomReport(bytes.substr(0, size)).ok()) << size;
-    }
-    EXPECT_FALSE(DecodeRoomReport(bytes + "x").ok());
+  const RoomReport report{1000,
+                          {{GroupId(0), 5}, {GroupId(300), 1 << 30}},
+                          {{0, 13}, {7, 4096 * 300}, {4095, 4096}},
+                          9,
+                          2000,
+                          350,
+                          -7};
+  const std::string bytes = EncodeRoomReport(report);
+  EXPECT_EQ(*DecodeRoomReport(bytes), report);
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(DecodeRoomReport(bytes.substr(0, size)).ok()) << size;
   }
+  EXPECT_FALSE(DecodeRoomReport(bytes + "x").ok());
 }
 
 TEST(RoomReportsTest, WhatFitsLeavesTheServerFarFromShort) {

@@ -49,7 +49,7 @@ void Apply(const kv::DirectoryChange& change, kv::ClusterMap* map) {
 // The servers of `file` begin, further ones join, and all report their zones.
 kv::ClusterMap Reported(const kv::ClusterFile& file, const std::string& zones) {
   kv::ClusterMap map = kv::InitialClusterMap(file);
-  map.feature_level = kv::kZoneLevel;
+  map.feature_level = kv::kFeatureLevel;
   for (size_t i = 0; i < zones.size(); ++i) {
     if (i >= map.nodes.size()) {
       Apply(kv::AddNode{{raft::NodeId(i), {absl::StrCat("h", i), 5000}}}, &map);
@@ -247,18 +247,6 @@ TEST(Zones, LeadersPreferOnlyAZoneThatExists) {
   EXPECT_TRUE(PlanLeaderZone(map, "").ok());
   EXPECT_THAT(std::string(PlanLeaderZone(map, "d").status().message()),
               HasSubstr("the zones are a, b, c"));
-}
-
-TEST(Zones, NeedTheirFeatureLevel) {
-  kv::ClusterMap map = AsListed("-----");
-  map.feature_level = kv::kZoneLevel - 1;
-  const raft::NodeId node = map.nodes[0].id;
-  for (const kv::DirectoryChange& change : std::vector<kv::DirectoryChange>{
-           kv::SetZone{node, "a"}, kv::SetLeaderZone{"a"},
-           kv::ExchangeNodes{node, node, map.epoch}}) {
-    EXPECT_TRUE(absl::IsFailedPrecondition(
-        kv::ApplyDirectoryChange(&map, change).status()));
-  }
 }
 
 TEST(Zones, TheirBytesDoNotChange) {

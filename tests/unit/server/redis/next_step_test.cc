@@ -24,7 +24,6 @@ TEST(NextStepTest, FollowsItsTable) {
       {kNeedsPlace, one, Step::kPlace},
       {kDeclined, one, Step::kPlace},
       {kConflict, shared, Step::kReserveKeys},
-      {kConflict, {.can_reserve = false}, Step::kHalve},
       {kReceiptRejected, shared, Step::kSettle},
       {kDeferredStepRejected, one, Step::kReadAllKeys},
       {kNeedsPool, shared, Step::kReserveKeys},

@@ -614,16 +614,6 @@ TEST_F(SessionTest, EachJobLogsItsValueUnlessItChangesPartOfALargeOne) {
   EXPECT_EQ(logged({"SETBIT b 4 1", "SETBIT b 5 1", "SETBIT b 6 1"}), 1u);
 }
 
-TEST_F(SessionTest, AKeyIsWrittenOnceUntilAllServersAcceptRepeatedWrites) {
-  auto map = std::make_shared<kv::ClusterMap>();
-  map->feature_level = kv::kRepeatedWriteLevel - 1;
-  TestServer server(&backend_, {.map = [&map] { return map; }});
-  const auto connection = server.Connect();
-  connection->Send({"SET a 1", "SET a 2", "SET b 1"});
-  backend_.RunUntilIdle();
-  EXPECT_EQ(backend_.requests.at(0).As<kv::Transaction>()->size(), 2u);
-}
-
 TEST_F(SessionTest, ThePipelinedScriptsOfAClosedConnectionAreDropped) {
   EXPECT_EQ(Do("EVAL work;PING 0"), "+PONG");
   connection_->Send(std::vector<std::string>(100, "EVAL work;PING 0"));

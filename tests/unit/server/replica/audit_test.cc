@@ -42,6 +42,8 @@ AuditReport Hash(uint64_t hash, LogPosition at = kAt) {
   report.at = at;
   report.hash = hash;
   report.keys = 7;
+  report.shares.resize(kv::kCountedShares);
+  report.shares[0] = 7;
   return report;
 }
 
@@ -342,29 +344,6 @@ TEST_F(AuditKeysTest, ALearnerThatHasMoreSavesItselfAndNobodyElse) {
   EXPECT_FALSE(result.Clean());
 }
 
-// It would convict itself by the majority.
-TEST_F(AuditKeysTest, AServerOfTheFirstReleaseIsNotMadeTheLeader) {
-  Begin({1, 2, 3});
-  AuditReport richer = Hash(12);
-  richer.keys = 8;
-  EXPECT_TRUE(leader.Report(NodeId(2), richer));
-  Report(1, 11, {7});
-  Report(3, 11, {7});
-  const AuditSteps steps = End().Steps(NodeId(1));
-  EXPECT_EQ(steps, AuditSteps()) << "nothing is tried again and again";
-}
-
-TEST_F(AuditKeysTest, CountsMayComeBehindTheReport) {
-  Begin({1, 2, 3});
-  AuditReport plain = Counted(12, {5, 5});
-  plain.shares.clear();
-  EXPECT_TRUE(leader.Report(NodeId(2), plain));
-  EXPECT_FALSE(leader.Report(NodeId(2), Counted(12, {5, 5})));
-  Report(1, 11, {5});
-  Report(3, 11, {5});
-  EXPECT_EQ(End().Steps(NodeId(1)).successor, NodeId(2));
-}
-
 TEST_F(AuditKeysTest, WhatIsLeftToDoBringsAnotherAudit) {
   leader.Applied(now);
   const AuditResult result = OneOfThreeHasMore();
@@ -539,12 +518,15 @@ TEST(AuditMessageTest, EveryDamageOfLengthAndHeadIsRefused) {
       EXPECT_FALSE(DecodeAuditMessage(other).ok());
     }
   }
-  // A code that there is none, a hash beside an error.
-  std::string code = EncodeAuditMessage(Hash(5));
-  code[code.size() - 2] = 17;
-  EXPECT_FALSE(DecodeAuditMessage(code).ok());
-  code[code.size() - 2] = 15;
-  EXPECT_FALSE(DecodeAuditMessage(code).ok());
+  // A code that there is none, no code without counts, a hash beside an error.
+  const auto with_code = [](AuditReport report, int code) {
+    report.shares.clear();
+    report.code = static_cast<absl::StatusCode>(code);
+    return DecodeAuditMessage(EncodeAuditMessage(report));
+  };
+  EXPECT_FALSE(with_code(Error(absl::StatusCode::kDataLoss, ""), 17).ok());
+  EXPECT_FALSE(with_code(Hash(5), 0).ok());
+  EXPECT_FALSE(with_code(Hash(5), 15).ok());
 }
 
 TEST(AuditMessageTest, CountsThatDoNotAddUpAreRefused) {
@@ -554,14 +536,6 @@ TEST(AuditMessageTest, CountsThatDoNotAddUpAreRefused) {
   report = Counted(9, {1, 2, 3});
   report.shares[1] = ~uint64_t{0};
   EXPECT_FALSE(DecodeAuditMessage(EncodeAuditMessage(report)).ok());
-}
-
-// What a server of the first release sends and takes.
-TEST(AuditMessageTest, WithoutCountsTheFirstFormIsUsed) {
-  EXPECT_EQ(EncodeAuditMessage(Hash(5)).substr(0, 2), std::string("\1\1"));
-  EXPECT_EQ(EncodeAuditMessage(AuditVerdict{kGroup, kAt, "x", {}, false})
-                .substr(0, 2),
-            std::string("\1\2"));
 }
 
 TEST(AuditMessageTest, LongTextsAreCut) {

@@ -41,7 +41,6 @@ const std::vector<kv::Slot> kMoved = SlotsOfAAndB();
 kv::ClusterMap TestMap() {
   kv::ClusterMap map;
   map.epoch = 7;
-  map.feature_level = 1;
   map.groups.resize(2);
   for (uint64_t n = 0; n < 2; ++n) {
     map.groups[n].id = GroupId(n);
@@ -198,14 +197,6 @@ class SlotMoverTest : public ::testing::Test {
   MoverLeader destination;
 };
 
-TEST_F(SlotMoverTest, NothingIsMadeBeforeAllServersKnowIt) {
-  kv::ClusterMap old = TestMap();
-  old.feature_level = 0;
-  MoverLeader leader(kSource, &old);
-  EXPECT_FALSE(leader.Look().propose);
-  EXPECT_FALSE(leader.mover.busy());
-}
-
 TEST_F(SlotMoverTest, AGroupBeginsWithTheSlotsOfTheMap) {
   EXPECT_TRUE(source.table->served[0]);
   EXPECT_FALSE(destination.table->served[0]);
@@ -223,6 +214,7 @@ TEST_F(SlotMoverTest, MovesToOneGroupTakeTurns) {
   EXPECT_EQ(destination.Does<kv::BeginImport>().move, 1u);
   EXPECT_FALSE(destination.Look().propose);
   map.moves[0].cancelled = true;
+  EXPECT_FALSE(source.Does<kv::EndExport>().taken);
   EXPECT_EQ(source.Does<kv::BeginExport>().move, 2u);
 }
 
@@ -500,7 +492,8 @@ TEST_F(SlotMoverTest, ALastPageThatNobodyConfirmsIsGivenUp) {
 TEST_F(SlotMoverTest, AMoveThatNeverBeganIsGivenUpInTheLog) {
   Begin();
   map.moves[0].cancelled = true;
-  EXPECT_FALSE(source.Look().propose);
+  source.Does<kv::BeginExport>();
+  EXPECT_FALSE(source.Does<kv::EndExport>().taken);
   destination.Does<kv::Abandon>();
   EXPECT_EQ(destination.Look().tell.size(), 1u);
   // A leader with an older map.
@@ -698,10 +691,7 @@ class SlotMoverWritersTest : public SlotMoverTest {
  protected:
   static constexpr size_t kValueBytes = 1000;
 
-  SlotMoverWritersTest() {
-    map.feature_level = kv::kPlanLevel;
-    CopyKeys();
-  }
+  SlotMoverWritersTest() { CopyKeys(); }
   // True when the destination requests the fence.
   bool Run(uint64_t writers, kv::Label kind) {
     for (int tick = 0; tick < 1000; ++tick) {

@@ -34,6 +34,7 @@ kv::ClusterMap MapOf(const std::vector<int>& sizes, int spares) {
   kv::ClusterMap map;
   map.cluster_id = 7390;
   map.epoch = 5;
+  map.feature_level = kv::kFeatureLevel;
   uint64_t id = 1;
   std::vector<GroupId> groups;
   const auto add = [&] {
@@ -78,13 +79,14 @@ class MemberPlans : public testing::Test {
   std::set<uint64_t> away_;
 
   // A plan that is made is one that the directory takes.
-  absl::StatusOr<kv::RemoveNode> Remove(const kv::ClusterMap& map,
-                                        const std::string& server) {
+  absl::StatusOr<kv::RemoveNodes> Remove(const kv::ClusterMap& map,
+                                         const std::string& server) {
     auto change = PlanRemoval(map, server, is_there_);
     if (!change.ok()) return change.status();
     const auto after = kv::ApplyDirectoryChange(&map, *change);
     EXPECT_TRUE(after.ok()) << after.status();
-    return std::get<kv::RemoveNode>(*change);
+    const auto* plan = std::get_if<kv::RemoveNodes>(&*change);
+    return plan != nullptr ? *plan : kv::RemoveNodes();  // none for a retry
   }
   absl::StatusOr<kv::SetTarget> Set(const kv::ClusterMap& map, uint64_t group,
                                     const std::vector<std::string>& servers,
@@ -146,13 +148,13 @@ TEST_F(MemberPlans, AThousandGroupsAreLeftAtOnce) {
   EXPECT_EQ(change->targets[999].target, Ids({1, 3, 4, 5, 6}));
 }
 
-TEST_F(MemberPlans, ANodeOfTwoListsIsTakenOutOfBoth) {
+TEST_F(MemberPlans, ANodeThatIsInNoTargetChangesNone) {
   kv::ClusterMap map = MapOf({5, 4}, 0);
   map.groups[0].target = Ids({1, 2, 3, 4});  // 5 is on its way out
   const auto change = Remove(map, "h:5");
   ASSERT_TRUE(change.ok()) << change.status();
-  ASSERT_EQ(change->targets.size(), 1u);
-  EXPECT_EQ(change->targets[0].target, Ids({1, 2, 3, 4}));
+  EXPECT_EQ(change->leaving, Ids({5}));
+  EXPECT_TRUE(change->targets.empty());
 }
 
 TEST_F(MemberPlans, TheLastThreeStay) {
@@ -194,7 +196,6 @@ TEST_F(MemberPlans, UnknownServersAndRepetitions) {
 
 TEST_F(MemberPlans, SlotsThatAlreadyMoveToTheGroupAreFollowed) {
   kv::ClusterMap map = MapOf({5, 5, 5}, 0);
-  map.feature_level = 1;
   map.slots.assign(kv::kSlotCount, raft::GroupId(0));
   map =
       *kv::ApplyDirectoryChange(&map, kv::StartMove{{7, 8}, raft::GroupId(1)});
@@ -244,9 +245,6 @@ TEST_F(MemberPlans, MovesOfSlotsAreNamedBeforehand) {
     for (uint32_t slot = kv::kSlotCount; slot-- > 0;) slots.push_back(slot);
     return slots;
   }();
-  EXPECT_TRUE(absl::IsFailedPrecondition(
-      PlanMoves(map, all, GroupId(1), is_there_).status()));
-  map.feature_level = 1;
   map.moves_started = 7;
   const auto plan = PlanMoves(map, all, GroupId(1), is_there_);
   ASSERT_TRUE(plan.ok()) << plan.status();
@@ -309,7 +307,7 @@ TEST_F(AdminTest, TheLeaderOfTheDirectoryProposesThePlan) {
   EXPECT_EQ(removed_.epoch(), 6u);
   EXPECT_EQ(removed_.leader(), "");
   ASSERT_EQ(changes_.size(), 1u);
-  EXPECT_EQ(std::get<kv::RemoveNode>(changes_[0]).targets[0].target,
+  EXPECT_EQ(std::get<kv::RemoveNodes>(changes_[0]).targets[0].target,
             Ids({1, 3, 4, 5, 6}));
   EXPECT_EQ(Remove("h:99").error_code(), grpc::NOT_FOUND);
   EXPECT_EQ(changes_.size(), 1u);
@@ -341,23 +339,21 @@ TEST_F(AdminTest, SeveralServersAreRemovedAsAWholeOrNotAtAll) {
   EXPECT_THAT(plan.groups(0).after(),
               testing::ElementsAre("h:3", "h:4", "h:5", "h:6"));
   EXPECT_TRUE(changes_.empty());
-  // Below the feature level of plans: one change for each server.
   ASSERT_EQ(remove({"h:1", "h:2"}, false), grpc::OK);
   EXPECT_EQ(plan.epoch(), 6u);
-  ASSERT_EQ(changes_.size(), 2u);
-  EXPECT_EQ(std::get<kv::RemoveNode>(changes_[1]).targets[0].target,
+  ASSERT_EQ(changes_.size(), 1u);
+  EXPECT_EQ(std::get<kv::RemoveNodes>(changes_[0]).targets[0].target,
             Ids({3, 4, 5, 6}));
 
   // A repeated request returns the recorded plan, with the group it waits for.
   kv::ClusterMap map = MapOf({3, 3}, 0);
-  map.feature_level = kv::kPlanLevel;
   handler_.SetMap(std::make_shared<kv::ClusterMap>(map));
   ASSERT_EQ(remove({"h:1"}, false), grpc::OK);
-  ASSERT_EQ(changes_.size(), 3u);
+  ASSERT_EQ(changes_.size(), 2u);
   handler_.SetMap(std::make_shared<kv::ClusterMap>(
-      *kv::ApplyDirectoryChange(&map, changes_[2])));
+      *kv::ApplyDirectoryChange(&map, changes_[1])));
   ASSERT_EQ(remove({"h:1"}, false), grpc::OK);
-  EXPECT_EQ(changes_.size(), 3u);
+  EXPECT_EQ(changes_.size(), 2u);
   ASSERT_EQ(plan.groups_size(), 2);
   EXPECT_EQ(plan.groups(0).after_size(), 5);
   EXPECT_EQ(plan.groups(1).after_size(), 0);
@@ -417,7 +413,6 @@ TEST_F(AdminTest, MembersAreSetForTheLeader) {
 
 TEST_F(AdminTest, SlotsMoveByTheLeader) {
   kv::ClusterMap map = MapOf({3, 3}, 0);
-  map.feature_level = 1;
   handler_.SetMap(std::make_shared<kv::ClusterMap>(map));
   answer_.epoch = 6;
   Start(options_);
@@ -492,7 +487,6 @@ TEST_F(AdminTest, TheMapTellsStatesAndTargets) {
   map.nodes[5].state = NodeState::kLeft;
   map.groups[0].target = Ids({1, 3, 4});
   map.groups[0].automatic = true;
-  map.feature_level = 1;
   map.moves = {{3, GroupId(0), GroupId(1), {5, 7}, true}};
   v1::GetMapResponse out;
   EncodeMap(map, &out);
@@ -502,7 +496,7 @@ TEST_F(AdminTest, TheMapTellsStatesAndTargets) {
   EXPECT_EQ(out.groups(0).members_size(), 5);
   EXPECT_THAT(out.groups(0).target(), testing::ElementsAre(1, 3, 4));
   EXPECT_TRUE(out.groups(0).automatic());
-  EXPECT_EQ(out.feature_level(), 1u);
+  EXPECT_EQ(out.feature_level(), kv::kFeatureLevel);
   EXPECT_EQ(out.moves(0).id(), 3u);
   EXPECT_EQ(out.moves(0).to(), 1u);
   EXPECT_THAT(out.moves(0).slots(), testing::ElementsAre(5, 7));

@@ -16,7 +16,6 @@ namespace {
 
 using raft::GroupId;
 using raft::NodeId;
-using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
@@ -31,7 +30,7 @@ class GroupChangesTest : public ::testing::Test {
       file.servers.push_back(line);
     }
     kv::ClusterMap map = kv::InitialClusterMap(file);
-    map.feature_level = 1;
+    map.feature_level = kv::kFeatureLevel;
     return map;
   }
   static std::string Name(int server) {
@@ -79,7 +78,7 @@ TEST_F(GroupChangesTest, TheThirdServerThatLeavesTakesItsGroupAlong) {
   for (const int server : {5, 6}) {
     const auto change = PlanRemoval(map, Name(server), is_there_);
     ASSERT_TRUE(change.ok()) << change.status();
-    EXPECT_THAT(std::get<kv::RemoveNode>(*change).drained, IsEmpty());
+    EXPECT_THAT(std::get<kv::RemoveNodes>(*change).drained, IsEmpty());
     map = *kv::ApplyDirectoryChange(&map, *change);
     kv::GroupInfo& group = map.groups[1];
     group.members = group.target;
@@ -88,18 +87,10 @@ TEST_F(GroupChangesTest, TheThirdServerThatLeavesTakesItsGroupAlong) {
   for (const int server : {7, 8}) {
     const auto change = PlanRemoval(map, Name(server), is_there_);
     ASSERT_TRUE(change.ok()) << change.status();
-    EXPECT_THAT(std::get<kv::RemoveNode>(*change).targets, IsEmpty());
-    EXPECT_THAT(std::get<kv::RemoveNode>(*change).drained,
-                ElementsAre(GroupId(1)));
+    EXPECT_THAT(std::get<kv::RemoveNodes>(*change).targets, IsEmpty());
     map = *kv::ApplyDirectoryChange(&map, *change);
+    EXPECT_EQ(map.groups[1].state, kv::GroupState::kDraining);
   }
-  map.feature_level = 0;
-  map.groups[1].state = kv::GroupState::kServing;
-  for (kv::NodeInfo& node : map.nodes) {
-    if (node.state != kv::NodeState::kLeft) node.state = kv::NodeState::kActive;
-  }
-  EXPECT_THAT(PlanRemoval(map, Name(9), is_there_).status().message(),
-              HasSubstr("would be left with 2 voters"));
 }
 
 TEST_F(GroupChangesTest, NothingIsDrainedForWhichThereIsNoRoom) {
