@@ -53,20 +53,7 @@ spec:
       containers:
         - name: kv739d
           image: kv739
-          command:
-            - bash
-            - -ec
-            - |
-              # An image of an earlier release starts without the later settings.
-              file=/etc/kv739/settings/kv739d.yaml
-              for name in sentinel; do
-                kv739d --print-settings | grep "^ *$name:" >/dev/null && continue
-                sed "/^ *$name:/d" $file >/tmp/without-$name.yaml
-                file=/tmp/without-$name.yaml
-                set -- "${@/#--settings=*/--settings=$file}"
-              done
-              exec kv739d "$@"
-            - kv739d
+          command: [kv739d]
           args:
             - --discover=$(PEERS)
             # This many pods, counted from 0, create the cluster. Further ones join it.

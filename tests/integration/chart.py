@@ -2,7 +2,6 @@
 """Checks what the Helm chart renders. chart_cluster.py runs it."""
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -39,12 +38,6 @@ def pod_settings(objects: dict[str, Any]) -> str:
     pod = objects["StatefulSet"]["spec"]["template"]
     (volume,) = (volume for volume in pod["spec"]["volumes"] if volume["name"] == "settings")
     return downward_files(pod["metadata"], volume)["kv739d.yaml"]
-
-
-def names(settings: str) -> set[str]:
-    """In the form section.name."""
-    return {f"{key}.{name}".rstrip(".") for key, value in yaml.safe_load(settings).items()
-            for name in (value if isinstance(value, dict) else [""])}
 
 
 class Chart(unittest.TestCase):
@@ -154,28 +147,6 @@ class Chart(unittest.TestCase):
                     self.assertEqual(self.output(helm(*options, chart=copy)),
                                      self.output(helm(*options)))
 
-    def test_old_pods_get_only_settings_that_they_know(self) -> None:
-        settings = self.render("")["ConfigMap"]["data"]["kv739d.yaml"]
-        self.assertEqual(names(settings) - names(self.released("0.4.0")), set())
-
-    def test_each_image_gets_the_default_settings_that_it_knows(self) -> None:
-        objects = self.render("")
-        settings = pod_settings(objects)
-        self.assertIn("redis.sentinel", names(settings))
-        (self.home / "kv739d.yaml").write_text(settings)
-        (self.home / "kv739d").write_text(f"""#!/bin/sh
-            test "$1" = --print-settings && exec cat {self.home}/known
-            for word; do case $word in --settings=*) cat "${{word#*=}}";; esac; done""")
-        (self.home / "kv739d").chmod(0o755)
-        (server,) = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"]
-        command = [re.sub("/tmp|/etc/kv739/settings", str(self.home), word)
-                   for word in server["command"] + server["args"]]
-        for release in RELEASES:
-            known = self.released(release)
-            (self.home / "known").write_text(known)
-            given = self.output(run("env", f"PATH={self.home}:{os.environ['PATH']}", *command))
-            self.assertEqual(names(given), names(settings) & names(known), release)
-
     def test_helm_waits_for_a_restore_only_on_request(self) -> None:
         text = self.output(helm("restore.claim=c"))
         self.assertIn("kind: Job", text)
@@ -225,12 +196,10 @@ class Chart(unittest.TestCase):
             ",encryption.key=,encryption.oldKey=a": {"old_key_file": "a"},
         }.items():
             items = self.render("encryption.secret=keys" + values)
-            # Pods of 0.5.0 read the ConfigMap.
-            for text in (pod_settings(items), items["ConfigMap"]["data"]["kv739d.yaml"]):
-                self.assertEqual(
-                    {name: path for name, path in yaml.safe_load(text).items()
-                     if name.startswith("encryption")},
-                    {f"encryption.{name}": f"{directory}/{file}" for name, file in files.items()})
+            self.assertEqual(
+                {name: path for name, path in yaml.safe_load(pod_settings(items)).items()
+                 if name.startswith("encryption")},
+                {f"encryption.{name}": f"{directory}/{file}" for name, file in files.items()})
             pod = items["StatefulSet"]["spec"]["template"]["spec"]
             self.assertIn({"name": "encryption",
                            "secret": {"secretName": "keys", "defaultMode": 0o440}}, pod["volumes"])

@@ -303,15 +303,11 @@ def extract(commit: str) -> str:
 
 def released_chart(network: Network) -> None:
     install, *wait = commands("Install")
-    # The chart of 0.4.0 cannot place its pods on these nodes otherwise.
-    install = install.replace("config/", "old/config/") + " --set whenUnsatisfiable=ScheduleAnyway"
-    with installed(network, extract("f03ea896"), install, *wait) as site:
-        settings = "kubectl -n kv739 get configmap kv739-settings -o jsonpath={.data}"
-        old = site.run(settings)
+    install = install.replace("config/", "old/config/")
+    with installed(network, extract("ec923270"), install, *wait) as site:  # 0.6.0
         rollout(site)
         site.run("helm -n kv739 upgrade kv739 config/helm/kv739 --reuse-values "
                  "--set settings.redis.transaction_bytes=64MiB")
-        check(site.run(settings) == old, "the settings of old pods never change")
         site.run("helm -n kv739 rollback kv739 2", *wait)
 
 

@@ -1,9 +1,3 @@
-{{/*
-The settings in values.yaml that kv739d of 0.4.0 rejects, without their sections and separated by
-spaces. They are left out for an image that does not know them.
-*/}}
-{{- define "kv739.laterSettings" }}sentinel{{ end }}
-
 {{/* The files in /etc/kv739/settings, by name. */}}
 {{- define "kv739.files" -}}
 {{- $name := include "kv739.name" . -}}
