@@ -75,7 +75,7 @@ struct GroupInfo {
   // Becomes the target when draining groups have freed these servers; sorted.
   // Empty unless a removal of servers is waiting for that.
   std::vector<raft::NodeId> planned = {};
-  // No slot was ever given or sent to it. Known from feature level 10 on.
+  // No slot was ever given or sent to it.
   bool unused = false;
   bool MayHaveHadSlots() const {
     return !unused && state != GroupState::kForming;
@@ -135,7 +135,7 @@ struct Candidate {
 struct ClusterMap {
   uint64_t cluster_id = 0;
   // Random, so that a cluster that is created again at the same addresses
-  // differs from the earlier one. 0 below feature level 2.
+  // differs from the earlier one. 0 until the cluster has opened.
   uint64_t generation = 0;
   uint64_t epoch = 0;
   // The groups on one set of servers, 1..kMaxGroupsPerFive. No node may have
@@ -166,8 +166,18 @@ struct ClusterMap {
   bool spread_over_hosts = false;
   // How many voters a group is filled up to. No group shrinks because of it.
   uint32_t group_size = kDefaultGroupSize;
+  // The cluster has opened while a listed server may never have run.
+  bool has_unseen_servers = false;
 
   bool operator==(const ClusterMap&) const = default;
+
+  // False in a new cluster, and in one of an older release, until group 0 has
+  // raised the level. See docs/internals/identity.md, "Opening a cluster".
+  bool opened() const { return feature_level >= kOldestLevel; }
+  // Earlier releases drew the generation only when all servers were connected.
+  bool AllServersHaveRun() const {
+    return generation != 0 && !has_unseen_servers;
+  }
 
   const NodeInfo* FindNode(raft::NodeId id) const;
   // The one that has the address now: a node that has left gives it up.

@@ -32,14 +32,11 @@ bool PassesPause(const Operation& write) {
 void WriteQueue::Add(Operation&& write, Turn& turn) {
   if (replica_.loop->retries.Join(&write, turn)) return;
   const size_t limit = replica_.options.max_pending_proposals;
-  if (size() + first_sessions_.size() + starved_.size() >= limit) {
+  if (size() + starved_.size() >= limit) {
     return replica_.Refuse(
         write, kv::Code::kOverloaded,
         absl::StrCat("more than ", limit, " writes are queued in this group"),
         turn);
-  }
-  if (write.action == kv::Action::kOpenSession && HoldsFirstSession()) {
-    return first_sessions_.push_back(std::move(write));
   }
   if (RefuseIfFull(write, turn)) return;
   const NodeConditions& conditions = *replica_.loop->conditions;
@@ -84,10 +81,9 @@ void WriteQueue::Readmit(Operation write) {
 }
 
 bool WriteQueue::idle() const {
-  return size() == 0 && first_sessions_.empty() && backlog_.empty() &&
-         starved_.empty() && absl::c_none_of(gates_, [](const WriteGate* gate) {
-           return gate->MayHold();
-         });
+  return size() == 0 && backlog_.empty() && starved_.empty() &&
+         absl::c_none_of(gates_,
+                         [](const WriteGate* gate) { return gate->MayHold(); });
 }
 
 void WriteQueue::Admit(Operation&& write) {
@@ -118,7 +114,7 @@ void WriteQueue::Enqueue(Operation&& write) {
 }
 
 void WriteQueue::Request(Operation&& write) {
-  if (write.level() >= kv::kDataModelLevel) timed_writes_wait_ = true;
+  if (write.IsTimed()) timed_writes_wait_ = true;
   ++enqueued_;
   if (write.share.cost == 0) write.share.cost = kv::Pacer::ShareOf(write).cost;
   backlog_.Start(write.share, replica_.loop->turn());
@@ -128,20 +124,6 @@ void WriteQueue::Request(Operation&& write) {
 void WriteQueue::ReleaseBacklog(bool all, Turn& turn) {
   backlog_.Release(all, starved_bytes_, turn,
                    [this](Operation&& write) { Enqueue(std::move(write)); });
-}
-
-// The state may know of the level before this node's map does.
-bool WriteQueue::SessionsHaveOwners() const {
-  return SessionNumbers::AreRandom(replica_.machine->last_session_number()) ||
-         replica_.maps->Get()->feature_level >= kv::kGenerationLevel;
-}
-
-bool WriteQueue::HoldsFirstSession() const {
-  return replica_.core->IsLeader() &&
-         replica_.machine->last_session_number() == 0 &&
-         replica_.ticks - leads_since_ <
-             replica_.options.first_session_wait_ticks &&
-         !SessionsHaveOwners();
 }
 
 // ---- before proposing ----
@@ -168,15 +150,12 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = replica_.clock->WallMillis();
-  const bool owners = SessionsHaveOwners();
-  const bool joins = replica_.maps->Get()->feature_level >= kv::kJoinLevel;
   for (const Operation& operation : writes) {
     kv::Command& command =
         commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
-    command.joins_hashes = operation.IsOwn()
-                               ? operation.joins_hashes
-                               : joins && operation.extension == nullptr &&
-                                     kv::TakesSession(command.op);
+    command.joins_hashes = operation.IsOwn() ? operation.joins_hashes
+                                             : operation.extension == nullptr &&
+                                                   kv::TakesSession(command.op);
     if (kv::IsTimed(command.op)) [[unlikely]] {
       command.now = now;
       command.weight = operation.weight;
@@ -184,7 +163,6 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
         expiry_.Expect(replica_.core->last_index() + commands.size());
       }
     }
-    if (!owners) continue;
     if (command.op == kv::Op::kOpenSession) {
       command.caller = operation.session_caller;
       command.sessions_from = session_numbers_.From(
@@ -230,9 +208,8 @@ void WriteQueue::Propose(Turn& turn) {
   }
   const bool timed = timed_writes_wait_ || expiry_.AnyKeyMayExpire();
   if (timed && replica_.core->IsLeader() && !replica_.Ready()) return;
-  const bool reads_for_all = turn.reads_go_to_files &&
-                             replica_.core->IsLeader() &&
-                             replica_.maps->Get()->feature_level >= 1;
+  const bool reads_for_all =
+      turn.reads_go_to_files && replica_.core->IsLeader();
   std::vector<Operation> writes =
       paused ? requested_.TakeIf(PassesPause)
              : requested_.Take(reads_for_all ? turn.keys_each : SIZE_MAX);

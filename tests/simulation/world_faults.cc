@@ -37,7 +37,6 @@ void FaultMaker::Stop() {
 
 std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
   const Profile& p = world_->profile();
-  removals_.EnlargeUncheckedSpares();
   if (p.has(Fault::kSmallDisks)) {
     small_disks_.EnlargeIf("does not fit elsewhere", map);
     if (!heavy_writer_.Unfinished().empty())
@@ -50,7 +49,7 @@ std::string FaultMaker::Unfinished(const kv::ClusterMap& map) {
   if (what.empty()) what = heavy_writer_.Unfinished();
   if (what.empty()) what = removals_.Unfinished(map);
   if (what.empty() && p.has(Fault::kZones)) what = zones_.Unfinished(map);
-  if (what.empty() && p.has(Fault::kSmallDisks) && map.feature_level > 0) {
+  if (what.empty() && p.has(Fault::kSmallDisks)) {
     what = small_disks_.Unfinished(map);
   }
   return what;

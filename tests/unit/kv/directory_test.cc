@@ -590,7 +590,6 @@ TEST(Directory, SlotsMoveInPartsOfOneOwnerEach) {
   all.insert(all.end(), two.begin(), two.end());
   std::sort(all.begin(), all.end());
   const StartMove change{all, GroupId(2)};
-  EXPECT_TRUE(absl::IsFailedPrecondition(directory.Do(change)));
   ASSERT_TRUE(directory.Do(RaiseLevel{1}).ok());
   ASSERT_TRUE(directory.Do(change).ok());
   const std::vector<SlotMove> moves = directory.map().moves;
@@ -1012,12 +1011,12 @@ TEST(DirectoryCodec, OnlyMapsOfALevelHaveTheFourthForm) {
 // A map goes from format 5 to 6 and back; the bytes of both do not change.
 TEST(DirectoryCodec, OnlyMapsWithPlannedVotersHaveTheSixthForm) {
   ClusterMap map = MapOf({3, 3});
-  map.feature_level = kGenerationLevel;
+  map.feature_level = 2;
   map.generation = 9;
   const std::string released = EncodeClusterMap(map);
   EXPECT_EQ(released[0], 5);
   map = *DecodeClusterMap(released);
-  map = *ApplyDirectoryChange(&map, RaiseLevel{kPlanLevel});
+  map = *ApplyDirectoryChange(&map, RaiseLevel{3});
   const std::string fifth = EncodeClusterMap(map);
   EXPECT_EQ(fifth[0], 5);
 
@@ -1044,8 +1043,6 @@ TEST(DirectoryCodec, OnlyMapsWithPlannedVotersHaveTheSixthForm) {
   EXPECT_EQ(*DecodeClusterMap(sixth), map);
 
   ClusterMap bad = map;
-  bad.feature_level = kGenerationLevel;
-  EXPECT_FALSE(DecodeClusterMap(EncodeClusterMap(bad)).ok());
   for (const auto& planned : {Ids({2, 3}), Ids({3, 2, 4}), Ids({2, 3, 99})}) {
     bad = map;
     bad.groups[0].planned = planned;
@@ -1098,8 +1095,28 @@ TEST(DirectoryCodec, AMapOfLevelOneGetsItsGenerationOnce) {
   EXPECT_EQ(absl::BytesToHexString(bytes.substr(0, 2)), "0502");
   EXPECT_EQ(*DecodeClusterMap(bytes), *raised);
   EXPECT_EQ(*ApplyDirectoryChange(&*raised, RaiseLevel{2, 0, 78}), *raised);
-  raised->feature_level = 1;
-  EXPECT_FALSE(CheckClusterMap(*raised).ok());
+}
+
+TEST(DirectoryCodec, ARaiseWithAbsentServersIsRememberedUntilAllHaveRun) {
+  const ClusterMap first = MapOf({3});
+  const std::string raise =
+      EncodeDirectoryChange(RaiseLevel{15, 0, 77, true, /*some_absent=*/true});
+  EXPECT_EQ(absl::BytesToHexString(raise), "01240f004d0000000000000001");
+  const auto map = ApplyDirectoryChange(&first, *DecodeDirectoryChange(raise));
+  ASSERT_TRUE(map.ok());
+  EXPECT_TRUE(map->has_unseen_servers);
+  EXPECT_TRUE(map->restore.awaited);
+  const std::string bytes = EncodeClusterMap(*map);
+  EXPECT_EQ(absl::BytesToHexString(bytes.substr(0, 2)), "0e0f");
+  EXPECT_EQ(*DecodeClusterMap(bytes), *map);
+  EXPECT_EQ(EncodeDirectoryChange(NoteAllHaveRun{}), "\x01\x25");
+  EXPECT_FALSE(
+      ApplyDirectoryChange(&*map, NoteAllHaveRun{})->has_unseen_servers);
+
+  // Level 2 has shown that all have run.
+  const auto old = ApplyDirectoryChange(&first, RaiseLevel{2, 0, 76});
+  EXPECT_FALSE(ApplyDirectoryChange(&*old, *DecodeDirectoryChange(raise))
+                   ->has_unseen_servers);
 }
 
 TEST(DirectoryCodec, MovesThatMakeNoSenseAreRefused) {
@@ -1123,9 +1140,6 @@ TEST(DirectoryCodec, MovesThatMakeNoSenseAreRefused) {
         DecodeClusterMap(EncodeClusterMap(bad[i])).status()))
         << i;
   }
-  ClusterMap early = good;
-  early.feature_level = 0;
-  EXPECT_TRUE(absl::IsInvalidArgument(CheckClusterMap(early)));
 }
 
 TEST(DirectoryCodec, ALevelThatIsNotKnownIsToldFromDamage) {

@@ -28,7 +28,8 @@ void Apply(const kv::DirectoryChange& change, kv::ClusterMap* map) {
 
 // One server for each letter, which is its host. The level rises by `levels`.
 kv::ClusterMap Begun(const std::string& hosts,
-                     const std::vector<uint32_t>& levels = {kv::kHostLevel}) {
+                     const std::vector<uint32_t>& levels = {
+                         kv::kFeatureLevel}) {
   std::string text;
   for (size_t i = 0; i < hosts.size(); ++i) {
     absl::StrAppend(&text, hosts.substr(i, 1), ":", 5000 + i, "\n");
@@ -61,9 +62,8 @@ TEST(Hosts, ANewClusterIsSpread) {
   }
 }
 
-// A new cluster takes these steps too if its first leader is replaced.
 TEST(Hosts, AnUpgradedClusterIsSpreadToo) {
-  kv::ClusterMap map = Begun("aaabbbcccdddeee", {13, kv::kHostLevel});
+  kv::ClusterMap map = Begun("aaabbbcccdddeee", {13, kv::kFeatureLevel});
   EXPECT_THAT(HostRiskNotice(map, "a"), ::testing::HasSubstr("host a"));
   EXPECT_EQ(HostRiskNotice(map, "b"), "");
   EXPECT_EQ(RisksAfterExchanges(&map), "");
@@ -85,7 +85,7 @@ TEST(Hosts, ZonesTakePrecedence) {
 }
 
 TEST(Hosts, AReplacementComesFromAnotherHost) {
-  kv::ClusterMap map = Begun("aabbcabd", {13, kv::kHostLevel});
+  kv::ClusterMap map = Begun("aabbcabd", {13, kv::kFeatureLevel});
   const auto changes = PlanRemoval(map, {map.nodes[4].id}, IsThere);
   ASSERT_TRUE(changes.ok()) << changes.status();
   const raft::NodeId on_d = map.nodes[7].id;
