@@ -162,7 +162,7 @@ struct ClusterMap {
   RecoveryState recovery;
   std::string leader_zone;  // that leaders prefer; empty: none
   Namespaces namespaces;
-  // Without zones, servers trade places so that no host has too many voters.
+  // Has no effect, but is part of stored maps.
   bool spread_over_hosts = false;
   // How many voters a group is filled up to. No group shrinks because of it.
   uint32_t group_size = kDefaultGroupSize;

@@ -318,11 +318,9 @@ ClusterPlanner::Change ClusterPlanner::SpreadOverZones(const View& view) {
   const bool due = (map.epoch != zones_epoch_ && map.moves.empty()) ||
                    view.now - zones_at_ >= options_.zone_ticks;
   if (!due || KV739_PLANTED(Z1_voters_stay_in_one_zone)) return std::nullopt;
-  // The servers of a first start are complete, so no more are waited for.
+  // Zones are named one restart at a time, but hosts are always known.
   const bool by_host = SpreadsOverHosts(map);
-  if (view.waits.SameServers() <
-      std::min(options_.calm_ticks,
-               by_host ? view.waits.Uptime() : options_.calm_ticks)) {
+  if (!by_host && view.waits.SameServers() < options_.calm_ticks) {
     return std::nullopt;
   }
   const auto fits = [&](const kv::DirectoryChange& change) {

@@ -20,9 +20,10 @@
 //   group_size more spares than are kept or   | after calm_ticks they form a
 //   are needed in the place of silent voters  | group
 //   a zone has too many voters of a group     | two servers trade places, or
-//   (zone_spread.h), or a host without zones  | four voters become five or
+//   (zone_spread.h)                           | four voters become five or
 //                                             | three, calm_ticks after servers
 //                                             | have joined or were removed
+//   without zones, a host has too many        | two servers trade places at once
 //   a server that is short of disk space      | its groups give slots away
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
 //                                             | calm_ticks after servers have

@@ -74,7 +74,6 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("RemoveGroup", &AdminService::RemoveGroup);
   AddMethod("SetBalancing", &AdminService::SetBalancing);
   AddMethod("SetLeaderZone", &AdminService::SetLeaderZone);
-  AddMethod("SpreadOverHosts", &AdminService::SpreadOverHosts);
   AddMethod("SetGroupSize", &AdminService::SetGroupSize);
   AddMethod("SetToken", &AdminService::SetToken);
   AddMethod("RemoveToken", &AdminService::RemoveToken);
@@ -282,18 +281,6 @@ void AdminService::SetLeaderZone(
          [zone = call->request().zone()](
              const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
            return PlanLeaderZone(map, zone);
-         });
-}
-
-void AdminService::SpreadOverHosts(
-    UnaryCall<v1::SpreadOverHostsRequest, v1::SpreadOverHostsResponse>* call) {
-  Change(call, HttpRoute::kNo,
-         [](const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-           // Servers of an earlier release must not find it in the log.
-           const auto after =
-               kv::ApplyDirectoryChange(&map, kv::SpreadOverHosts{});
-           if (!after.ok()) return after.status();
-           return kv::SpreadOverHosts{};
          });
 }
 

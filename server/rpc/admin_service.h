@@ -114,8 +114,6 @@ class AdminService {
       UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call);
   void SetBalancing(
       UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call);
-  void SpreadOverHosts(
-      UnaryCall<v1::SpreadOverHostsRequest, v1::SpreadOverHostsResponse>* call);
   template <typename Call, typename Plan>
   void ChangeInSteps(Call* call, Plan plan);
   void SetGroupSize(

@@ -202,7 +202,6 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
   out->set_feature_level(map.feature_level);
   out->set_generation(map.generation);
   out->set_leader_zone(map.leader_zone);
-  out->set_spread_over_hosts(map.spread_over_hosts);
   out->set_hash_tags(map.slot_function == kv::SlotFunction::kTag);
   out->set_balancing(static_cast<v1::Balancing>(map.balancing));
   for (const kv::SlotMove& move : map.moves) {

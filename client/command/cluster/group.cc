@@ -350,27 +350,9 @@ int SetGroupSize(Context& context, int size, bool dry_run) {
                                absl::StrJoin(step.skipped(), ", "));
 }
 
-int SpreadOverHosts(Context& context, const Survey& cluster) {
-  if (const int code = MakeChange<v1::SpreadOverHostsResponse>(
-          context, cluster, "cannot spread the voters over hosts",
-          v1::SpreadOverHostsRequest())) {
-    return code;
-  }
-  context.Confirm(
-      "from now on, balancing spreads the voters over hosts as far as it can; "
-      "see `kv739 status`",
-      {{"spread_over_hosts", true}});
-  return kOk;
-}
-
 int Rebalance(Context& context, const std::string& what, bool dry_run) {
   Survey cluster;
-  const bool looks = dry_run || what == "status";
-  if (const int code = looks ? FindDirectoryLeader(context, &cluster)
-                             : FindDirectoryLeader(context, &cluster);
-      code != kOk) {
-    return code;
-  }
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
   if (dry_run) {
     const std::vector<raft::GroupId> few = GroupsWithFewSlots(cluster.answers);
     ShowPlan(context, kv::PlanSlots(MapOf(*cluster.answers.map), few),
@@ -381,7 +363,6 @@ int Rebalance(Context& context, const std::string& what, bool dry_run) {
     ShowBalance(context, cluster.view);
     return kOk;
   }
-  if (what == "hosts") return SpreadOverHosts(context, cluster);
   v1::SetBalancingRequest request;
   request.set_paused(what == "pause");
   if (const int code = MakeChange<v1::SetBalancingResponse>(
@@ -410,7 +391,7 @@ constexpr char kGroupRemoveHelp[] =
 constexpr char kRebalanceHelp[] =
     "The cluster moves slots automatically to balance its groups. A pause "
     "stops new moves; moves in progress finish. A cluster without zones also "
-    "spreads its voters over its hosts, with or without `hosts`.";
+    "spreads its voters over its hosts.";
 
 }  // namespace
 
@@ -461,8 +442,8 @@ void AddRebalance(Command* app) {
                [=](Context& c) { return Rebalance(c, *what, *dry_run); });
   rebalance
       ->add_option("ACTION", *what,
-                   "pause, resume, status or hosts (default: resume)")
-      ->check(CLI::IsMember({"pause", "resume", "status", "hosts"}));
+                   "pause, resume or status (default: resume)")
+      ->check(CLI::IsMember({"pause", "resume", "status"}));
   rebalance->add_flag("--dry-run", *dry_run, "Only show the planned moves");
   rebalance->footer(kRebalanceHelp);
 }
