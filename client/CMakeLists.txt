@@ -16,10 +16,10 @@ endfunction()
 # The client and its C interface are compiled once. Only the sources that use protobuf
 # messages are compiled for each runtime: kv739_client_core has the lite one, for the
 # shared library, and kv739_client_full the full one, for programs that contain a client.
-file(GLOB message_sources CONFIGURE_DEPENDS link/server_link.cc wire.cc)
+file(GLOB message_sources CONFIGURE_DEPENDS link/server_link.cc link/wire.cc)
 file(GLOB admin_sources CONFIGURE_DEPENDS admin/*.cc)
 file(GLOB api_sources CONFIGURE_DEPENDS api/*.cc)
-file(GLOB client_sources CONFIGURE_DEPENDS *.cc coordination/*.cc link/*.cc)
+file(GLOB client_sources CONFIGURE_DEPENDS engine/*.cc runtime/*.cc coordination/*.cc link/*.cc)
 list(REMOVE_ITEM client_sources ${message_sources})
 kv739_client_part(kv739_client OBJECT ${client_sources})
 kv739_client_part(kv739_api OBJECT ${api_sources})

@@ -91,7 +91,7 @@ function(kv739_add_test name program)
 endfunction()
 
 # kv739_encrypted_test(name program labels sources...): those tests again, on encrypted files
-# (tests/support/test_keys.h).
+# (tests/support/security/test_keys.h).
 function(kv739_encrypted_test name program labels)
   kv739_add_test(${name} ${program} ARGS ${ARGN} LABELS ${labels} TIMEOUT 600)
   set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT KV739_TEST_ENCRYPTED=1)

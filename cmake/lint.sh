@@ -42,7 +42,7 @@ command_lint() {
       *.sh) scripts+=("$file") ;;
       *) if head -c 64 "$file" | grep -qaE '^#!.*(bash|/sh)\b'; then scripts+=("$file"); fi ;;
     esac
-  done < <(git diff -z --name-only --diff-filter=A --find-renames=30% "$FIRST_RELEASE")
+  done < <(git diff -z --name-only --diff-filter=A --find-renames=30% -l0 "$FIRST_RELEASE")
   shellcheck --external-sources "${scripts[@]}" || failed+=(shellcheck)
   flake8 "${python[@]}" || failed+=(flake8)
   mypy --strict --no-error-summary --cache-dir=/dev/null client/python/{kv739,backend} \

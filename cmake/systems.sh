@@ -32,7 +32,7 @@ command_try_system() {
         ;;
       mixed)
         command_build release kv739d kv739 kv739-backup
-        as_root python3 -B tests/integration/mixed_systems.py "$SYSTEM_TREE"
+        as_root python3 -B tests/integration/deployment/mixed_systems.py "$SYSTEM_TREE"
         ;;
       packages)
         in_tree sh -ec './run package; ./run wheel; ./run try-package'

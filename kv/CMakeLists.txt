@@ -34,12 +34,12 @@ kv739_library(kv739_space store/space_ledger.cc store/encryption.cc)
 kv739_no_exceptions(kv739_space)
 target_link_libraries(kv739_space PUBLIC kv739_common absl::function_ref absl::status absl::strings Threads::Threads)
 
-file(GLOB sources CONFIGURE_DEPENDS *.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
+file(GLOB sources CONFIGURE_DEPENDS apply/*.cc read/*.cc store/*.cc format/*.cc directory/*.cc slots/*.cc
   index/*.cc expiry/*.cc feed/*.cc transaction/*.cc survey/*.cc snapshot/*.cc upgrade/*.cc)
 list(FILTER sources EXCLUDE REGEX "/store/(space_ledger|encryption)\\.cc$")
 kv739_library(kv739_kv ${sources})
 target_compile_definitions(kv739_kv PRIVATE $<$<CONFIG:Debug>:KV739_DEBUG>)
-kv739_unity(kv739_kv MERGE kv format slots index expiry feed transaction survey UNITS "directory,snapshot,upgrade"
+kv739_unity(kv739_kv MERGE apply read format slots index expiry feed transaction survey UNITS "directory,snapshot,upgrade"
   APART snapshot/snapshot_chunk.cc)
 kv739_no_exceptions(kv739_kv)
 target_link_libraries(kv739_kv PUBLIC kv739_raft kv739_collection kv739_space absl::function_ref absl::span

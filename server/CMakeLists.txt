@@ -16,8 +16,7 @@ target_link_libraries(kv739_http PUBLIC absl::any_invocable absl::flat_hash_set 
 
 # What runs at a start: command line, settings, which server this is, and the
 # supervisor.
-file(GLOB config_sources CONFIGURE_DEPENDS config/*.cc join/*.cc *.cc)
-list(FILTER config_sources EXCLUDE REGEX "/server/(main|node[a-z_]*)\\.cc$")
+file(GLOB config_sources CONFIGURE_DEPENDS config/*.cc join/*.cc supervisor/*.cc)
 add_library(kv739_config OBJECT ${config_sources})
 kv739_warnings(kv739_config)
 kv739_unity(kv739_config MERGE ALL)
@@ -41,7 +40,7 @@ file(GLOB sources CONFIGURE_DEPENDS base/*.cc log/*.cc os/*.cc auth/*.cc net/*.c
 list(REMOVE_ITEM sources ${admin_sources})
 kv739_library(kv739_server ${sources} $<TARGET_OBJECTS:kv739_config> $<TARGET_OBJECTS:kv739_admin_services>)
 kv739_unity(kv739_server MERGE base log os auth net metrics peer
-  UNITS "admission,host" "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,namespace" "request,frontend,native,grpc"
+  UNITS "admission,host" "replica,audit,move,snapshot" "expiry,feed,lock,transaction,backup,view,namespace" "request,frontend,native,grpc"
   APART net/congestion.cc)
 kv739_no_exceptions(kv739_server)
 target_link_libraries(kv739_server PUBLIC kv739_kv kv739_text kv739_wal kv739_http kv739_proto kv739_grpc_clock kv739_version
@@ -80,9 +79,9 @@ target_link_libraries(kv739_redis PUBLIC kv739_server kv739_collection
 target_include_directories(kv739_redis SYSTEM PRIVATE ${LUA_INCLUDE_DIRS})
 target_link_options(kv739_redis INTERFACE LINKER:--wrap=luaS_newlstr,--undefined=__wrap_luaS_newlstr)
 
-kv739_library(kv739_main main.cc node.cc node_front_ends.cc node_identity.cc node_port.cc
-  node_replication.cc node_storage.cc)
-kv739_unity(kv739_main)
+file(GLOB node_sources CONFIGURE_DEPENDS node/*.cc)
+kv739_library(kv739_main main.cc ${node_sources})
+kv739_unity(kv739_main MERGE ALL)
 kv739_seldom(kv739_main ONCE)
 target_link_libraries(kv739_main PUBLIC kv739_server kv739_http_frontend kv739_redis)
 

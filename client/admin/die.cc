@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/admin/servers.h"
-#include "client/client.h"
+#include "client/runtime/client.h"
 #include "proto/grpc_clock.h"
 
 namespace kv739::client {

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/admin/servers.h"
-#include "client/client.h"
+#include "client/runtime/client.h"
 
 namespace kv739::client {
 namespace {

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/link/rejection.h"
-#include "client/wire.h"
+#include "client/link/wire.h"
 #include "kv/cluster/server_spelling.h"
 #include "kv/cluster/supervisor_protocol.h"
 

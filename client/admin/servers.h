@@ -10,7 +10,7 @@
 
 #include "client/admin/cluster_client.h"
 #include "client/admin/steady_time.h"
-#include "client/client.h"
+#include "client/runtime/client.h"
 #include "kv/cluster/cluster_map.h"
 
 namespace kv739::client {

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/admin/dispensable.h"
 #include "client/admin/servers.h"
-#include "client/client.h"
+#include "client/runtime/client.h"
 #include "kv/cluster/supervisor_protocol.h"
 
 namespace kv739::client {

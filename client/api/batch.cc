@@ -12,7 +12,7 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
-#include "client/wake_up.h"
+#include "client/runtime/wake_up.h"
 #include "kv/request/batch_run.h"
 
 namespace kv739::client {

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
-#include "client/fork.h"
+#include "client/runtime/fork.h"
 
 namespace kv739::client {
 namespace {

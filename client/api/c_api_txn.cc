@@ -11,7 +11,7 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
-#include "client/now.h"
+#include "client/runtime/now.h"
 #include "kv/request/update.h"
 
 struct kv739_txn {

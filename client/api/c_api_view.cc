@@ -4,8 +4,8 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
-#include "client/background.h"
-#include "client/now.h"
+#include "client/runtime/background.h"
+#include "client/runtime/now.h"
 #include "kv/request/view.h"
 
 namespace kv739::client {

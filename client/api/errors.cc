@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "client/operation.h"
+#include "client/engine/operation.h"
 #include "kv739/version.h"
 
 namespace {

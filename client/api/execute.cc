@@ -8,8 +8,8 @@
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
-#include "client/fork.h"
-#include "client/now.h"
+#include "client/runtime/fork.h"
+#include "client/runtime/now.h"
 
 struct kv739_call {
   // Null once the outcome was returned.

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/api/errors.h"
-#include "client/fork.h"
+#include "client/runtime/fork.h"
 #include "kv/cluster/default_server.h"
 #include "kv/cluster/find_cluster.h"
 

@@ -11,10 +11,10 @@
 #include <string>
 
 #include "client/api/results.h"
-#include "client/background.h"
-#include "client/client.h"
+#include "client/engine/operation.h"
 #include "client/lib739kv.h"
-#include "client/operation.h"
+#include "client/runtime/background.h"
+#include "client/runtime/client.h"
 #include "kv/cluster/find_security.h"
 #include "kv/request/transaction.h"
 

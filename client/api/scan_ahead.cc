@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "client/api/handle.h"
-#include "client/now.h"
+#include "client/runtime/now.h"
 
 namespace kv739::client {
 namespace {

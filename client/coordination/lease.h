@@ -15,8 +15,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
-#include "client/background.h"
-#include "client/runtime.h"
+#include "client/runtime/background.h"
+#include "client/runtime/runtime.h"
 
 namespace kv739::client {
 

@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/coordination/watch_reader.h"
-#include "client/now.h"
+#include "client/runtime/now.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 

@@ -15,9 +15,9 @@
 #include <utility>
 
 #include "absl/functional/any_invocable.h"
-#include "client/background.h"
 #include "client/coordination/lease.h"
-#include "client/runtime.h"
+#include "client/runtime/background.h"
+#include "client/runtime/runtime.h"
 #include "kv/request/queue.h"
 #include "kv/watch/watch.h"
 

@@ -3,7 +3,7 @@
 #include <atomic>
 #include <variant>
 
-#include "client/now.h"
+#include "client/runtime/now.h"
 
 namespace kv739::client {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
-#include "client/background.h"
-#include "client/client.h"
+#include "client/runtime/background.h"
+#include "client/runtime/client.h"
 #include "kv/watch/watch.h"
 
 namespace kv739::client {

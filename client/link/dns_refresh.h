@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-#include "client/timer_wheel.h"
+#include "client/engine/timer_wheel.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/dns_name.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "client/engine.h"
+#include "client/engine/engine.h"
 
 namespace kv739::client {
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "client/engine.h"
+#include "client/engine/engine.h"
 #include "kv/cluster/cluster_map.h"
 
 namespace kv739::client {

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/engine.h"
+#include "client/engine/engine.h"
 
 namespace kv739::client {
 

@@ -20,7 +20,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "client/engine.h"
+#include "client/engine/engine.h"
 #include "client/link/link.h"
 #include "client/link/rejection.h"
 #include "client/link/socket_loop.h"

@@ -3,7 +3,7 @@
 #include "absl/strings/match.h"
 #include "kv/feed/feed_writer.h"
 #include "kv/format/records.h"
-#include "kv/joined_hash.h"
+#include "kv/read/joined_hash.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {

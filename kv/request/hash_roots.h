@@ -1,6 +1,6 @@
 // Only an extended request is answered with the root of a hash. For any other,
-// a server joins the hash if it can (kv/joined_hash.h). It still sends the root
-// if it cannot, because Redis commands at servers of 0.4.0 need it.
+// a server joins the hash if it can (kv/read/joined_hash.h). It still sends the
+// root if it cannot, because Redis commands at servers of 0.4.0 need it.
 #ifndef KV739_KV_REQUEST_HASH_ROOTS_H_
 #define KV739_KV_REQUEST_HASH_ROOTS_H_
 

@@ -138,7 +138,7 @@ enum class Action : uint8_t {
 struct ActionRow {
   enum class Kind : uint8_t {
     kRead,         // of one key
-    kWrite,        // of one key; kv/mutation.cc says what it does
+    kWrite,        // of one key; kv/format/mutation.cc says what it does
     kScan,         // of the keys with a prefix
     kRange,        // of the keys between two bounds, in key order
     kSession,      // opens a session in a group
@@ -321,8 +321,8 @@ struct CodeRow {
   uint8_t wire = 0;
   // Each front end derives its own status from this.
   absl::StatusCode status = absl::StatusCode::kOk;
-  // Set if kv/mutation.cc returns the code: why the stored value does not allow
-  // the write.
+  // Set if kv/format/mutation.cc returns the code: why the stored value does
+  // not allow the write.
   const char* rejection = nullptr;
 };
 

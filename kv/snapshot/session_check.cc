@@ -2,10 +2,10 @@
 
 #include <utility>
 
+#include "kv/apply/session_table.h"
+#include "kv/apply/state_machine.h"
 #include "kv/format/answer_code.h"
 #include "kv/format/stored_value.h"
-#include "kv/session_table.h"
-#include "kv/state_machine.h"
 
 namespace kv739::kv {
 

@@ -3,6 +3,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "kv/apply/session_table.h"
 #include "kv/base/fields.h"
 #include "kv/base/plural.h"
 #include "kv/directory/directory.h"
@@ -12,7 +13,6 @@
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/index/key_index.h"
-#include "kv/session_table.h"
 #include "kv/slots/slots.h"
 #include "kv/snapshot/snapshot.h"
 #include "kv/transaction/open_transactions.h"

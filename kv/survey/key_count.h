@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "kv/apply/usage.h"
 #include "kv/survey/key_cursor.h"
-#include "kv/usage.h"
 
 namespace kv739::kv {
 

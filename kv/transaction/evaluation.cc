@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "kv/mutation.h"
+#include "kv/format/mutation.h"
 
 namespace kv739::kv {
 namespace {

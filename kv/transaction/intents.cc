@@ -4,7 +4,7 @@
 #include <tuple>
 
 #include "absl/algorithm/container.h"
-#include "kv/most_bytes.h"
+#include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {

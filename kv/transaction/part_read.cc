@@ -6,7 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "kv/format/records.h"
-#include "kv/joined_hash.h"
+#include "kv/read/joined_hash.h"
 #include "kv/transaction/evaluation.h"
 #include "raft/planted.h"
 

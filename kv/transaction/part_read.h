@@ -17,7 +17,7 @@ namespace kv739::kv {
 struct ReadTime {
   Millis now = 0;  // the group's clock, as far as the replica knows
   bool passes_intents = false;  // a stale read
-  bool joins_hashes = false;    // see kv/joined_hash.h
+  bool joins_hashes = false;    // see kv/read/joined_hash.h
 };
 
 enum class Visibility : uint8_t {

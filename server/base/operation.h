@@ -10,9 +10,9 @@
 #include <utility>
 
 #include "kv/format/command.h"
+#include "kv/read/scan.h"
 #include "kv/request/pacer.h"
 #include "kv/request/request.h"
-#include "kv/scan.h"
 #include "server/base/timeline.h"
 
 namespace kv739::server {

@@ -8,7 +8,7 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
-#include "kv/state_reader.h"
+#include "kv/read/state_reader.h"
 
 namespace kv739::server {
 

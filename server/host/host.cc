@@ -23,12 +23,12 @@
 #include "server/membership/node_conditions.h"
 #include "server/membership/node_pulse.h"
 #include "server/membership/room_reports.h"
-#include "server/replica/backup/view_memory.h"
 #include "server/replica/snapshot/snapshot_flusher.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/snapshot/snapshot_space.h"
 #include "server/replica/snapshot/snapshot_store.h"
 #include "server/replica/task_table.h"
+#include "server/replica/view/view_memory.h"
 
 namespace kv739::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
-#include "kv/joined_hash.h"
+#include "kv/read/joined_hash.h"
 #include "raft/planted.h"
 #include "server/host/client_sockets.h"
 #include "server/host/loop.h"

@@ -14,7 +14,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "kv/renewal.h"
+#include "kv/apply/renewal.h"
 #include "kv/request/recovery.h"
 #include "server/base/gate.h"
 #include "server/host/host.h"

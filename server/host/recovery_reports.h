@@ -2,9 +2,9 @@
 #ifndef KV739_SERVER_HOST_RECOVERY_REPORTS_H_
 #define KV739_SERVER_HOST_RECOVERY_REPORTS_H_
 
+#include "kv/apply/state_machine.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/request/recovery.h"
-#include "kv/state_machine.h"
 #include "server/replica/replica.h"
 
 namespace kv739::server {

@@ -1,7 +1,7 @@
 #include "server/host/routing.h"
 
+#include "kv/apply/session_table.h"
 #include "kv/cluster/slot_route.h"
-#include "kv/session_table.h"
 #include "raft/planted.h"
 
 namespace kv739::server {

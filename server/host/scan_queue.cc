@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/scan.h"
-#include "kv/view_read.h"
+#include "kv/read/scan.h"
+#include "kv/read/view_read.h"
 
 namespace kv739::server {
 namespace {

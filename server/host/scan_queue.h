@@ -15,8 +15,8 @@
 #include <mutex>
 #include <optional>
 
-#include "kv/range_read.h"
-#include "kv/state_reader.h"
+#include "kv/read/range_read.h"
+#include "kv/read/state_reader.h"
 #include "kv/store/engine.h"
 #include "server/base/clock.h"
 #include "server/base/operation.h"

@@ -13,7 +13,7 @@
 #include <memory>
 #include <optional>
 
-#include "kv/state_machine.h"
+#include "kv/apply/state_machine.h"
 #include "kv/survey/data_size.h"
 #include "server/host/host.h"
 #include "server/replica/stats.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "absl/container/inlined_vector.h"
-#include "kv/joined_hash.h"
-#include "kv/most_bytes.h"
+#include "kv/read/joined_hash.h"
+#include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
 #include "server/replica/loop_context.h"

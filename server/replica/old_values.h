@@ -19,8 +19,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/types/span.h"
+#include "kv/apply/state_machine.h"
 #include "kv/format/command.h"
-#include "kv/state_machine.h"
 #include "raft/types.h"
 
 namespace kv739::server {

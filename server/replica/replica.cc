@@ -2,14 +2,14 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "kv/most_bytes.h"
+#include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/log/logging.h"
-#include "server/replica/backup/view_task.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/task_table.h"
 #include "server/replica/transaction/transaction_task.h"
+#include "server/replica/view/view_task.h"
 
 namespace kv739::server {
 

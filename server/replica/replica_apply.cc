@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/most_bytes.h"
+#include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/replica/replica.h"

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/state_machine.h"
+#include "kv/apply/state_machine.h"
 #include "raft/core.h"
 #include "server/base/clock.h"
 #include "server/membership/map_holder.h"

@@ -9,9 +9,9 @@
 #include <memory>
 #include <string>
 
+#include "kv/apply/state_machine.h"
 #include "kv/base/types.h"
 #include "kv/index/index_search.h"
-#include "kv/state_machine.h"
 #include "raft/options.h"
 #include "raft/ready.h"
 #include "raft/types.h"

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "kv/joined_hash.h"
+#include "kv/read/joined_hash.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 

@@ -6,7 +6,6 @@
 #include "kv/base/coding.h"
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/backup/backup_task.h"
-#include "server/replica/backup/view_task.h"
 #include "server/replica/collection/collection_task.h"
 #include "server/replica/expiry/expiry_task.h"
 #include "server/replica/expiry/sweep_task.h"
@@ -16,6 +15,7 @@
 #include "server/replica/namespace/index_task.h"
 #include "server/replica/namespace/quota_task.h"
 #include "server/replica/transaction/transaction_task.h"
+#include "server/replica/view/view_task.h"
 
 namespace kv739::server {
 

@@ -12,7 +12,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
-#include "kv/state_reader.h"
+#include "kv/read/state_reader.h"
 #include "raft/ready.h"
 #include "raft/types.h"
 #include "server/base/operation.h"

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/hybrid_clock.h"
+#include "kv/expiry/hybrid_clock.h"
 #include "server/replica/expiry_gate.h"
 #include "server/replica/group_credit.h"
 #include "server/replica/loop_context.h"

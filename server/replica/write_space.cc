@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "kv/most_bytes.h"
+#include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/log/logging.h"

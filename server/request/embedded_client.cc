@@ -10,7 +10,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
-#include "client/client.h"
+#include "client/runtime/client.h"
 #include "kv/base/invariant.h"
 #include "kv/base/plural.h"
 #include "server/auth/session_caller.h"

@@ -1,10 +1,10 @@
 // The one client of the cluster inside a server. It executes HTTP and Redis
-// requests and forwarded gRPC calls with lib739kv's engine (client/engine.h),
-// which finds leaders, retries, and gives each write a session. It has one
-// connection to each other server, made when the first call needs it, and an
-// in-process link to its own (local_link.h). Watches get a second engine with
-// its own connections and threads, so that their long polls never delay other
-// calls.
+// requests and forwarded gRPC calls with lib739kv's engine
+// (client/engine/engine.h), which finds leaders, retries, and gives each write
+// a session. It has one connection to each other server, made when the first
+// call needs it, and an in-process link to its own (local_link.h). Watches get
+// a second engine with its own connections and threads, so that their long
+// polls never delay other calls.
 //
 // A call is tried until shortly before its deadline, so that the reason still
 // reaches the caller; for kDefaultPatience without a deadline, and never longer

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/now.h"
+#include "client/runtime/now.h"
 #include "server/base/clock.h"
 #include "server/base/gate.h"
 

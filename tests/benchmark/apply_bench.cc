@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "kv/state_machine.h"
+#include "kv/apply/state_machine.h"
 #include "kv/store/engine.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::kv {
 namespace {

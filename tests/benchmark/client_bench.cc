@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/engine.h"
-#include "client/routing.h"
+#include "client/engine/engine.h"
+#include "client/engine/routing.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/ring.h"
 #include "tests/support/requests.h"

@@ -15,7 +15,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "client/engine.h"
+#include "client/engine/engine.h"
 #include "client/link/frame_codec.h"
 #include "kv/base/invariant.h"
 #include "kv/cluster/cluster_file.h"
@@ -26,8 +26,8 @@
 #include "server/replica/replica_store.h"
 #include "server/request/dispatcher.h"
 #include "tests/benchmark/redis_path.h"
-#include "tests/simulation/sim_log.h"
-#include "tests/simulation/sim_server.h"
+#include "tests/simulation/machine/sim_log.h"
+#include "tests/simulation/machine/sim_server.h"
 
 namespace kv739::world {
 namespace {

@@ -33,8 +33,8 @@
 #include "absl/time/clock.h"
 #include "tests/benchmark/upkeep_idle.h"
 #include "tests/support/bulk.h"
-#include "tests/support/cluster.h"
-#include "tests/support/workload.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/workload.h"
 
 namespace kv739::test {
 namespace {

@@ -6,8 +6,8 @@
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "tests/support/cluster.h"
-#include "tests/support/scrape.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/scrape.h"
 
 namespace kv739::test {
 namespace {

@@ -14,8 +14,8 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "tests/fault/world.h"
-#include "tests/support/cluster.h"
-#include "tests/support/workload.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/workload.h"
 
 namespace kv739::test {
 

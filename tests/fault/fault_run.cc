@@ -3,9 +3,9 @@
 // history of all clients is checked. Prints how operations ended, how long
 // writes stood still around each fault, and PASS or FAIL.
 //
-// The check is that of tests/support/history.h: no acknowledged write is
-// missing, none was done twice, the old values of each key form one chain, and
-// all of it agrees with real time. Beside it: writes go on within a minute
+// The check is that of tests/support/history/history.h: no acknowledged write
+// is missing, none was done twice, the old values of each key form one chain,
+// and all of it agrees with real time. Beside it: writes go on within a minute
 // whenever a majority is there, no server ends otherwise than it should, no
 // term goes down, and in the end all replicas have the same state.
 //
@@ -31,7 +31,7 @@
 #include "absl/time/clock.h"
 #include "tests/fault/fault.h"
 #include "tests/fault/report.h"
-#include "tests/support/printed.h"
+#include "tests/support/process/printed.h"
 
 namespace kv739::test {
 namespace {

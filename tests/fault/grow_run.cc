@@ -28,11 +28,11 @@
 #include "absl/time/clock.h"
 #include "tests/fault/report.h"
 #include "tests/support/bulk.h"
-#include "tests/support/cluster.h"
-#include "tests/support/printed.h"
-#include "tests/support/private_world.h"
-#include "tests/support/tcp.h"
-#include "tests/support/workload.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/printed.h"
+#include "tests/support/process/private_world.h"
+#include "tests/support/process/tcp.h"
+#include "tests/support/process/workload.h"
 
 namespace kv739::test {
 namespace {

@@ -21,7 +21,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "tests/support/history.h"
+#include "tests/support/history/history.h"
 
 namespace kv739::test {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "tests/support/workload.h"
+#include "tests/support/process/workload.h"
 
 namespace kv739::test {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/support/history.h"
+#include "tests/support/history/history.h"
 
 namespace kv739::test {
 

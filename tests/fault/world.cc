@@ -8,7 +8,7 @@
 #include <cstdlib>
 
 #include "absl/strings/str_cat.h"
-#include "tests/support/paths.h"
+#include "tests/support/process/paths.h"
 
 namespace kv739::test {
 namespace {

@@ -12,8 +12,8 @@
 #include "absl/status/statusor.h"
 #include "tests/fault/disk_shim.h"
 #include "tests/fault/network.h"
-#include "tests/support/cluster.h"
-#include "tests/support/private_world.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/private_world.h"
 
 namespace kv739::test {
 

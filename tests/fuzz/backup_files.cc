@@ -11,8 +11,8 @@
 #include "client/backup/files/verify.h"
 #include "kv/base/fields.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/backup_builder.h"
-#include "tests/support/memory_storage.h"
+#include "tests/support/storage/backup_builder.h"
+#include "tests/support/storage/memory_storage.h"
 
 namespace kv739::fuzz {
 namespace {

@@ -9,7 +9,7 @@
 #include "kv/store/encryption.h"
 #include "server/wal/segment.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/test_keys.h"
+#include "tests/support/security/test_keys.h"
 
 namespace kv739::fuzz {
 namespace {

@@ -27,8 +27,8 @@
 #include "server/rpc/snapshot_codec.h"
 #include "server/wal/wal.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::fuzz {
 namespace {

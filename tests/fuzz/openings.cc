@@ -14,7 +14,7 @@
 #include "kv/net/tls.h"
 #include "server/peer/peer_frame.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 
 namespace kv739::fuzz {
 namespace {

@@ -15,7 +15,7 @@
 #include "absl/strings/escaping.h"
 #include "gtest/gtest.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/paths.h"
+#include "tests/support/process/paths.h"
 
 namespace kv739::fuzz {
 namespace {

@@ -7,15 +7,15 @@
 #include <utility>
 #include <vector>
 
+#include "kv/apply/state_machine.h"
 #include "kv/format/command.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
 #include "kv/snapshot/snapshot.h"
-#include "kv/state_machine.h"
 #include "kv/store/engine.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::fuzz {
 namespace {

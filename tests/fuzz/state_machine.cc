@@ -2,7 +2,7 @@
 // different sizes. Promises: nothing that a log may hold stops the process or
 // damages the state, both ways give the same state (P5) and the same answers,
 // and a state that is opened again, or sent as a snapshot, is the same.
-#include "kv/state_machine.h"
+#include "kv/apply/state_machine.h"
 
 #include <memory>
 #include <string>
@@ -13,7 +13,7 @@
 #include "kv/snapshot/snapshot.h"
 #include "kv/store/engine.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::fuzz {
 namespace {

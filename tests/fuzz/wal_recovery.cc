@@ -11,8 +11,8 @@
 #include "server/wal/segment.h"
 #include "server/wal/wal.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/wal_model.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/wal_model.h"
 
 namespace kv739::fuzz {
 namespace {

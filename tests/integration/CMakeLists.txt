@@ -26,12 +26,17 @@ if(ETCD AND ETCDCTL AND REDIS_SERVER AND REDIS_CLI)
 else()
   message(WARNING "etcd, etcdctl, redis-server or redis-cli is missing: no migration_test")
 endif()
-list(TRANSFORM tests APPEND .cc OUTPUT_VARIABLE sources)
-list(TRANSFORM second APPEND .cc OUTPUT_VARIABLE second_sources)
+function(kv739_find_sources variable)
+  list(TRANSFORM ARGN REPLACE ".+" "*/\\0.cc" OUTPUT_VARIABLE patterns)
+  file(GLOB found RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${patterns})
+  set(${variable} ${found} PARENT_SCOPE)
+endfunction()
+kv739_find_sources(sources ${tests})
+kv739_find_sources(second_sources ${second})
 kv739_tests(integration_tests TESTS ${sources} ${second_sources}
-  SUPPORT multi_group.cc ../fault/network.cc tls_cluster.cc
-  SECOND ${second_sources} multi_group.cc tls_cluster.cc
-  APART migration_test.cc readiness_process_test.cc
+  SUPPORT cluster/multi_group.cc ../fault/network.cc security/tls_cluster.cc
+  SECOND ${second_sources} cluster/multi_group.cc security/tls_cluster.cc
+  APART command/migration_test.cc cluster/readiness_process_test.cc
   LIBS kv739_test_cluster kv739_test_certificates kv739_kv kv739_common kv739_grpc_clock kv739_client_full
     nlohmann_json::nlohmann_json PkgConfig::XXHASH
   LABELS integration TIMEOUT 300)
@@ -45,25 +50,25 @@ set_tests_properties(sibling_groups_test PROPERTIES RUN_SERIAL ON)  # 1,000 grou
 set_property(TEST sibling_groups_test APPEND PROPERTY LABELS serial)
 set_tests_properties(many_groups_test growth_test PROPERTIES TIMEOUT 600)
 
-add_executable(classic_api_program classic_api_program.c)
+add_executable(classic_api_program clients/classic_api_program.c)
 target_compile_options(classic_api_program PRIVATE -Wall -Wextra -Wpedantic -Werror)
 target_include_directories(classic_api_program PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(classic_api_program PRIVATE 739kv)
 
 # The clock that programs are shown, and the client that is shown it.
-add_library(stepped_clock MODULE ${PROJECT_SOURCE_DIR}/tests/support/stepped_clock.c)
+add_library(stepped_clock MODULE ${PROJECT_SOURCE_DIR}/tests/support/process/stepped_clock.c)
 target_compile_options(stepped_clock PRIVATE -Wall -Wextra)
 target_compile_definitions(stepped_clock PRIVATE _GNU_SOURCE)
 target_link_libraries(stepped_clock PRIVATE ${CMAKE_DL_LIBS} Threads::Threads)
-add_executable(clock_program clock_program.c)
+add_executable(clock_program hosts/clock_program.c)
 target_include_directories(clock_program PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(clock_program PRIVATE 739kv)
 
 add_dependencies(integration_tests classic_api_program clock_program stepped_clock)
 
 # The clients for C++ and Python that lie on lib739kv.
-kv739_tests(binding_tests TESTS cpp_client_test.cc cpp_data_model_test.cc
-  python_client_test.cc ranges_client_test.cc
+kv739_tests(binding_tests TESTS clients/cpp_client_test.cc clients/cpp_data_model_test.cc
+  clients/python_client_test.cc clients/ranges_client_test.cc
   LIBS kv739_test_cluster LABELS integration TIMEOUT 300)
 add_executable(example_hpp ${PROJECT_SOURCE_DIR}/client/examples/example_hpp.cc)
 target_link_libraries(example_hpp PRIVATE 739kv)
@@ -73,48 +78,48 @@ target_compile_definitions(binding_tests PRIVATE CMAKE_PROGRAM="${CMAKE_COMMAND}
 kv739_add_test(pip_source_test binding_tests LABELS integration long TIMEOUT 1900
   ARGS --gtest_also_run_disabled_tests --gtest_filter=*PipCompilesTheLibrary)
 add_test(NAME cpp_header_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cpp_header_test.sh ${CMAKE_CXX_COMPILER})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/clients/cpp_header_test.sh ${CMAKE_CXX_COMPILER})
 set_tests_properties(cpp_header_test PROPERTIES LABELS integration TIMEOUT 120)
 
 # The shell blocks of the manual print what the pages show, and the test notices
 # when they do not.
 add_test(NAME recipes_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes.py --build ${PROJECT_BINARY_DIR}
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/manual/recipes.py --build ${PROJECT_BINARY_DIR}
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 add_test(NAME recipes_check
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recipes_check.py --build ${PROJECT_BINARY_DIR})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/manual/recipes_check.py --build ${PROJECT_BINARY_DIR})
 add_test(NAME backup_page_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/backup_page.py --build ${PROJECT_BINARY_DIR})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/manual/backup_page.py --build ${PROJECT_BINARY_DIR})
 add_test(NAME standby_page_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/standby_page.py --build ${PROJECT_BINARY_DIR})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/manual/standby_page.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(recipes_test recipes_check backup_page_test standby_page_test PROPERTIES
   LABELS integration TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
-add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py --build ${PROJECT_BINARY_DIR})
+add_test(NAME demo_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/manual/demo_test.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(demo_test PROPERTIES LABELS integration TIMEOUT 300
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # config/kubernetes, in network namespaces with a DNS server.
 foreach(case manifests own_name pods_in_order scaling pods_at_once)
   add_test(NAME containers_${case}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/containers.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/deployment/containers.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(containers_${case} PROPERTIES LABELS integration TIMEOUT 300
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 set_tests_properties(containers_scaling containers_pods_at_once PROPERTIES LABELS "integration;long")
 
 # config/containers. The first run compiles the packages, on one core if need be.
-add_test(NAME image_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/image.py)
+add_test(NAME image_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/deployment/image.py)
 set_tests_properties(image_test PROPERTIES LABELS "integration;long" TIMEOUT 7200
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # The Helm chart: what it renders, and its releases on a real control plane.
-add_test(NAME chart_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart.py)
+add_test(NAME chart_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/deployment/chart.py)
 set_tests_properties(chart_test PROPERTIES LABELS integration TIMEOUT 300
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 foreach(case maintenance restore released_chart released_manifests)
   add_test(NAME chart_${case}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/chart_cluster.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/deployment/chart_cluster.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(chart_${case} PROPERTIES LABELS "integration;long" TIMEOUT 2400
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
@@ -123,7 +128,7 @@ endforeach()
 foreach(case Alone Compatibility Growth)
   string(TOLOWER single_server_${case} name)
   add_test(NAME ${name}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/single_server.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/keys/single_server.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(${name} PROPERTIES LABELS integration TIMEOUT 300
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
@@ -132,20 +137,20 @@ set_tests_properties(single_server_growth PROPERTIES LABELS "integration;long")
 foreach(case Identity Health)
   string(TOLOWER ${case}_test name)
   add_test(NAME ${name}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/identity_and_health.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/deployment/identity_and_health.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(${name} PROPERTIES LABELS integration TIMEOUT 400
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
 add_test(NAME groups_of_three
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/groups_of_three.py --build ${PROJECT_BINARY_DIR})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/groups_of_three.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(groups_of_three PROPERTIES LABELS integration TIMEOUT 400
   ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # The console in a browser on the servers' host, and on another host with TLS.
 function(kv739_console_test name labels case)
   add_test(NAME console_${name}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/console_hosts.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/console/console_hosts.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(console_${name} PROPERTIES LABELS "${labels}" TIMEOUT 600 SKIP_RETURN_CODE 77
     SKIP_REGULAR_EXPRESSION "OK \\(skipped" ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endfunction()
@@ -154,14 +159,14 @@ kv739_console_test(same_host "integration;long" SameHost)
 kv739_console_test(firefox "integration;long" Firefox)
 
 add_test(NAME supervisor_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/supervisor.py --build ${PROJECT_BINARY_DIR})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/supervisor.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(supervisor_test PROPERTIES LABELS integration TIMEOUT 400
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # The acceptance test, and the rules of starting servers on separate hosts.
 function(kv739_hosts_test name labels timeout case)
   add_test(NAME separate_hosts${name}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/separate_hosts.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/separate_hosts.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(separate_hosts${name} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout}
     COST 60 SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endfunction()
@@ -171,9 +176,9 @@ kv739_hosts_test(_rules integration 400 Rules)
 kv739_hosts_test(_tls "integration;long" 600 Life.test_tls)
 kv739_hosts_test(_three_each "integration;long" 1800 Life.test_three_servers_on_each_host)
 
-# The adapters of interfaces.py for C and C++.
-add_executable(interface_program_c interface_program.c)
-add_executable(interface_program_cpp interface_program.cc)
+# The adapters of clients/interfaces.py for C and C++.
+add_executable(interface_program_c clients/interface_program.c)
+add_executable(interface_program_cpp clients/interface_program.cc)
 foreach(program interface_program_c interface_program_cpp)
   target_compile_options(${program} PRIVATE -O0 -Wall -Wextra -Wpedantic -Werror)
   target_include_directories(${program} PRIVATE ${PROJECT_SOURCE_DIR})
@@ -181,21 +186,22 @@ foreach(program interface_program_c interface_program_cpp)
   add_dependencies(kv739_cluster_tests ${program})
 endforeach()
 
-foreach(name namespaces hashes interfaces views)
+foreach(script keys/namespaces keys/hashes clients/interfaces keys/views)
+  cmake_path(GET script FILENAME name)
   add_test(NAME ${name}_test
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --build ${PROJECT_BINARY_DIR})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}.py --build ${PROJECT_BINARY_DIR})
   set_tests_properties(${name}_test PROPERTIES LABELS integration TIMEOUT 300
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
 # Encryption at rest.
-add_library(crash_at MODULE ${PROJECT_SOURCE_DIR}/tests/support/crash_at.c)
+add_library(crash_at MODULE ${PROJECT_SOURCE_DIR}/tests/support/storage/crash_at.c)
 target_compile_definitions(crash_at PRIVATE _GNU_SOURCE)
 target_link_libraries(crash_at PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(integration_tests crash_at)
 function(kv739_encryption_test name labels timeout)
   add_test(NAME encryption_${name}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/encryption.py --build ${PROJECT_BINARY_DIR} ${ARGN})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/security/encryption.py --build ${PROJECT_BINARY_DIR} ${ARGN})
   set_tests_properties(encryption_${name} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout}
     SKIP_REGULAR_EXPRESSION "OK \\(skipped" ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endfunction()
@@ -205,14 +211,14 @@ kv739_encryption_test(disk_image "integration;long" 600 DiskImage)
 kv739_encryption_test(crashes "integration;long" 3600 Crashes)
 
 add_test(NAME hundred_servers
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hundred_servers.py --build ${PROJECT_BINARY_DIR})
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/hundred_servers.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(hundred_servers PROPERTIES LABELS "integration;long" TIMEOUT 1200
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
 # The runbooks for a lost majority, as printed.
 foreach(case three_disks group_0 other_group tls_and_bad_plans)
   add_test(NAME runbook_${case}
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runbooks.py --build ${PROJECT_BINARY_DIR} ${case})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/manual/runbooks.py --build ${PROJECT_BINARY_DIR} ${case})
   set_tests_properties(runbook_${case} PROPERTIES LABELS "integration;long" TIMEOUT 600
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()

@@ -7,8 +7,8 @@
 #include <string>
 
 #include "absl/strings/match.h"
-#include "tests/support/cluster.h"
-#include "tests/support/tcp.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/tcp.h"
 
 namespace kv739::test {
 

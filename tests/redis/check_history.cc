@@ -16,8 +16,8 @@
 #include <utility>
 #include <vector>
 
-#include "tests/support/history.h"
-#include "tests/support/linearizability.h"
+#include "tests/support/history/history.h"
+#include "tests/support/history/linearizability.h"
 
 namespace kv739::test {
 namespace {

@@ -233,7 +233,7 @@ class StoredCollections(unittest.TestCase):
         for query, count in (("", 1), ("&long_keys", 2)):
             with urllib.request.urlopen(url + "folders?prefix=c/" + query) as response:
                 self.assertEqual(len(json.load(response)["keys"]), count)
-        console = self.cluster.call(["node", fixture.ROOT / "tests/integration/console.mjs",
+        console = self.cluster.call(["node", fixture.ROOT / "tests/integration/console/console.mjs",
                                      url.split("/")[2], "elements"])
         self.assertIn(console.returncode, (0, fixture.SKIPPED), console)
 

@@ -1,37 +1,37 @@
 # Whole clusters in one thread, from seeds.
 add_library(kv739_sim STATIC
-  ${PROJECT_SOURCE_DIR}/tests/support/sim_checker.cc
-  ${PROJECT_SOURCE_DIR}/tests/support/sim_cluster.cc
-  ${PROJECT_SOURCE_DIR}/tests/support/sim_disk.cc
-  ${PROJECT_SOURCE_DIR}/tests/support/sim_network.cc
-  ${PROJECT_SOURCE_DIR}/tests/support/sim_node.cc)
+  ${PROJECT_SOURCE_DIR}/tests/support/raft/sim_checker.cc
+  ${PROJECT_SOURCE_DIR}/tests/support/raft/sim_cluster.cc
+  ${PROJECT_SOURCE_DIR}/tests/support/raft/sim_disk.cc
+  ${PROJECT_SOURCE_DIR}/tests/support/raft/sim_network.cc
+  ${PROJECT_SOURCE_DIR}/tests/support/raft/sim_node.cc)
 kv739_warnings(kv739_sim)
 kv739_unity(kv739_sim)
 kv739_no_exceptions(kv739_sim)
 target_link_libraries(kv739_sim PUBLIC kv739_raft_describe)
 
 # The whole server and client in one thread, from seeds: see world.h.
-set(backup_sources sim_backup_checks.cc sim_backup_storage.cc sim_hiding_view.cc sim_program.cc
-  world_backups.cc world_cuts.cc world_demotions.cc world_new_cluster.cc world_restores.cc
-  world_standby.cc)
-set(range_sources sim_index_checks.cc world_quota.cc world_ranges.cc world_session_reads.cc)
-set(workload_sources sim_buffered_store.cc sim_frames.cc sim_redis_keys.cc world_large_values.cc
-  world_catch_up.cc world_cold_keys.cc world_overload.cc
-  world_budgets.cc world_locks.cc world_range_deletes.cc world_redis.cc world_workload.cc
-  sim_redis_listener.cc world_queues.cc sim_net_faults.cc world_health.cc sim_space.cc
-  world_tight_disks.cc sim_script_pool.cc world_sickness.cc world_group_sizes.cc
-  world_views.cc)
+set(backup_sources checks/sim_backup_checks.cc machine/sim_backup_storage.cc faults/sim_hiding_view.cc machine/sim_program.cc
+  workloads/world_backups.cc workloads/world_cuts.cc faults/world_demotions.cc workloads/world_new_cluster.cc workloads/world_restores.cc
+  workloads/world_standby.cc)
+set(range_sources checks/sim_index_checks.cc workloads/world_quota.cc workloads/world_ranges.cc workloads/world_session_reads.cc)
+set(workload_sources machine/sim_buffered_store.cc machine/sim_frames.cc checks/sim_redis_keys.cc workloads/world_large_values.cc
+  faults/world_catch_up.cc workloads/world_cold_keys.cc workloads/world_overload.cc
+  checks/world_budgets.cc workloads/world_locks.cc workloads/world_range_deletes.cc workloads/world_redis.cc workloads/world_workload.cc
+  machine/sim_redis_listener.cc workloads/world_queues.cc faults/sim_net_faults.cc faults/world_health.cc machine/sim_space.cc
+  faults/world_tight_disks.cc machine/sim_script_pool.cc faults/world_sickness.cc faults/world_group_sizes.cc
+  workloads/world_views.cc)
 add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
-  sim_checks.cc sim_clients.cc sim_damage.cc sim_damaged_store.cc sim_disk_copy.cc
-  sim_keys.cc sim_log.cc sim_log_follower.cc sim_model.cc sim_net.cc sim_process.cc
-  sim_server.cc sim_shadow.cc sim_slots.cc sim_start.cc sim_store.cc sim_streams.cc sim_watch_trace.cc
-  sim_server_start.cc world.cc world_applications.cc
-  world_elections.cc world_endings.cc world_faults.cc world_growth.cc world_heavy_writer.cc
-  world_losses.cc world_lost_servers.cc world_moves.cc world_profile.cc world_queue.cc
-  world_put_back.cc world_removals.cc world_requests.cc world_small_disks.cc world_strikes.cc world_watcher.cc
-  world_zones.cc)
+  checks/sim_checks.cc machine/sim_clients.cc faults/sim_damage.cc faults/sim_damaged_store.cc faults/sim_disk_copy.cc
+  checks/sim_keys.cc machine/sim_log.cc checks/sim_log_follower.cc checks/sim_model.cc machine/sim_net.cc machine/sim_process.cc
+  machine/sim_server.cc checks/sim_shadow.cc checks/sim_slots.cc machine/sim_start.cc machine/sim_store.cc machine/sim_streams.cc checks/sim_watch_trace.cc
+  machine/sim_server_start.cc world.cc workloads/world_applications.cc
+  faults/world_elections.cc checks/world_endings.cc faults/world_faults.cc faults/world_growth.cc workloads/world_heavy_writer.cc
+  faults/world_losses.cc faults/world_lost_servers.cc faults/world_moves.cc world_profile.cc world_queue.cc
+  faults/world_put_back.cc faults/world_removals.cc workloads/world_requests.cc faults/world_small_disks.cc faults/world_strikes.cc workloads/world_watcher.cc
+  faults/world_zones.cc)
 kv739_warnings(kv739_world)
-kv739_unity(kv739_world SECOND ${backup_sources} ${range_sources} ${workload_sources})
+kv739_unity(kv739_world MERGE ALL SECOND ${backup_sources} ${range_sources} ${workload_sources})
 kv739_no_exceptions(kv739_world)
 target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup kv739_redis
   kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history
@@ -71,10 +71,10 @@ set_tests_properties(large_cluster_1024 PROPERTIES LABELS long TIMEOUT 3600)
 
 # With crash_points_test: replica hosts that are stopped at each of their storage steps.
 kv739_tests(simulation_tests TESTS cluster_sim_test.cc shapes_sim_test.cc start_sim_test.cc world_sim_test.cc
-  SUPPORT crash_points_test.cc ${PROJECT_SOURCE_DIR}/tests/support/crash_world.cc
+  SUPPORT crash_points_test.cc ${PROJECT_SOURCE_DIR}/tests/support/storage/crash_world.cc
   LIBS kv739_sim kv739_world kv739_large_cluster kv739_host_cluster LABELS simulation TIMEOUT 300)
-kv739_tests(recovery_tests TESTS recovery_rules_test.cc recovery_sim_test.cc
-  SUPPORT disaster.cc disaster_operator.cc disaster_workload.cc
+kv739_tests(recovery_tests TESTS disaster/recovery_rules_test.cc disaster/recovery_sim_test.cc
+  SUPPORT disaster/disaster.cc disaster/disaster_operator.cc disaster/disaster_workload.cc
   LIBS kv739_world kv739_recovery LABELS simulation TIMEOUT 300)
 kv739_add_test(crash_points_test simulation_tests ARGS crash_points_test.cc
   LABELS simulation TIMEOUT 300)

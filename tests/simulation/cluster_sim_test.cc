@@ -6,8 +6,8 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "tests/support/raft/sim_cluster.h"
 #include "tests/support/sanitizer.h"
-#include "tests/support/sim_cluster.h"
 
 namespace kv739::sim {
 namespace {

@@ -3,9 +3,9 @@
 // A history runs once to count its steps, then once for each step of each node
 // and each choice of what the stop leaves: of one node, and of all nodes at
 // once; and with a second stop in the start that follows. What is checked is in
-// tests/support/crash_world.h. KV739_CRASH_POINTS=all visits all of them; by
-// default one of a few, spread over steps and kinds of stops, and fewer under
-// a sanitizer.
+// tests/support/storage/crash_world.h. KV739_CRASH_POINTS=all visits all of
+// them; by default one of a few, spread over steps and kinds of stops, and
+// fewer under a sanitizer.
 #include <gtest/gtest.h>
 
 #include <cstdio>
@@ -15,8 +15,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "tests/support/crash_world.h"
 #include "tests/support/sanitizer.h"
+#include "tests/support/storage/crash_world.h"
 
 namespace kv739::testing {
 namespace {

@@ -38,7 +38,7 @@
 #include "raft/probe.h"
 #include "server/log/logging.h"
 #include "tests/simulation/world.h"
-#include "tests/support/printed.h"
+#include "tests/support/process/printed.h"
 
 namespace {
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "tests/support/sim_node.h"
-#include "tests/support/sim_random.h"
+#include "tests/support/raft/sim_node.h"
+#include "tests/support/raft/sim_random.h"
 
 namespace kv739::sim {
 namespace {

@@ -7,8 +7,9 @@
 //   network    SimNet, SnapshotStreams
 //   disk       wal::FakeFileSystem below the log; SimStore below the state
 //              machine; SimDirectory for the small files
-//   processes  SimServer: start, crash, pause, stop; as server/node.cc wires it
-//   people     Operators: they crash, cut, wipe, and change the members
+//   processes  SimServer: start, crash, pause, stop; as server/node/node.cc
+//   wires it people     Operators: they crash, cut, wipe, and change the
+//   members
 //
 // A world has a time of faults, then a calm in which everything must recover,
 // and every operation must end (world_endings.h).
@@ -23,12 +24,12 @@
 
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_map.h"
-#include "tests/simulation/sim_checks.h"
-#include "tests/simulation/sim_slots.h"
-#include "tests/simulation/world_budgets.h"
+#include "tests/simulation/checks/sim_checks.h"
+#include "tests/simulation/checks/sim_slots.h"
+#include "tests/simulation/checks/world_budgets.h"
 #include "tests/simulation/world_profile.h"
 #include "tests/simulation/world_queue.h"
-#include "tests/support/sim_random.h"
+#include "tests/support/raft/sim_random.h"
 
 namespace kv739::world {
 

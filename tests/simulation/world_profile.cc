@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "tests/simulation/world_tight_disks.h"
-#include "tests/support/sim_random.h"
+#include "tests/simulation/faults/world_tight_disks.h"
+#include "tests/support/raft/sim_random.h"
 
 namespace kv739::world {
 namespace {

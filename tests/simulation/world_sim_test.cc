@@ -5,7 +5,7 @@
 #include <string>
 
 #include "server/log/logging.h"
-#include "tests/simulation/sim_shadow.h"
+#include "tests/simulation/checks/sim_shadow.h"
 #include "tests/simulation/world.h"
 #include "tests/support/sanitizer.h"
 

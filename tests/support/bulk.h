@@ -8,7 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "tests/support/client.h"
+#include "tests/support/process/client.h"
 
 namespace kv739::test {
 

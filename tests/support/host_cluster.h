@@ -24,10 +24,10 @@
 #include "server/membership/map_holder.h"
 #include "server/wal/wal.h"
 #include "server/wal/wal_thread.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
-#include "tests/support/storage_steps.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/memory_engine.h"
+#include "tests/support/storage/storage_steps.h"
 
 namespace kv739::testing {
 

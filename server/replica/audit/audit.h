@@ -42,7 +42,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "kv/state_machine.h"
+#include "kv/apply/state_machine.h"
 #include "raft/configuration.h"
 #include "raft/types.h"
 

@@ -7,7 +7,7 @@
 #include "raft/planted.h"
 #include "server/replica/backup/backup_reply.h"
 #include "server/replica/backup/pause_budget.h"
-#include "server/replica/backup/view_task.h"
+#include "server/replica/view/view_task.h"
 
 namespace kv739::server {
 namespace {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/usage.h"
+#include "kv/apply/usage.h"
 #include "server/replica/background_scan.h"
 #include "server/replica/namespace/usage_account.h"
 

@@ -21,7 +21,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "kv/state_sum.h"
+#include "kv/apply/state_sum.h"
 #include "raft/configuration.h"
 #include "raft/types.h"
 

@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "kv/renewal.h"
+#include "kv/apply/renewal.h"
 #include "raft/ready.h"
 #include "server/replica/retreat.h"
 #include "server/replica/snapshot/slow_members.h"

@@ -25,7 +25,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "kv/state_machine.h"
+#include "kv/apply/state_machine.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
 #include "server/base/clock.h"

@@ -6,7 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "kv/joined_hash.h"
+#include "kv/read/joined_hash.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/replica/transaction/coordinator_run.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "kv/slot_applier.h"
+#include "kv/apply/slot_applier.h"
 #include "kv/transaction/intents.h"
 #include "raft/planted.h"
 

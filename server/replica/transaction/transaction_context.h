@@ -9,7 +9,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "kv/joined_hash.h"
+#include "kv/read/joined_hash.h"
 #include "raft/planted.h"
 #include "server/replica/replica_task.h"
 #include "server/replica/transaction/fence_requests.h"

@@ -13,7 +13,7 @@
 #include "etcd.grpc.pb.h"
 #include "tests/benchmark/model/store.h"
 #include "tests/fault/model/calls.h"
-#include "tests/support/cluster.h"
+#include "tests/support/process/cluster.h"
 
 namespace kv739::test {
 namespace {

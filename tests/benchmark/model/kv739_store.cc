@@ -6,7 +6,7 @@
 #include "tests/fault/model/calls.h"
 #include "tests/fault/model/harness.h"
 #include "tests/fault/model/placement.h"
-#include "tests/support/cluster.h"
+#include "tests/support/process/cluster.h"
 
 namespace kv739::test {
 namespace {

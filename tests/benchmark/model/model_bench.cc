@@ -13,7 +13,7 @@
 #include "tests/benchmark/model/measurements.h"
 #include "tests/benchmark/model/store.h"
 #include "tests/fault/model/calls.h"
-#include "tests/support/printed.h"
+#include "tests/support/process/printed.h"
 
 namespace kv739::test {
 namespace {

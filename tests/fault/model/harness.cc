@@ -8,8 +8,8 @@
 #include "absl/time/clock.h"
 #include "kv/base/types.h"
 #include "tests/fault/model/calls.h"
-#include "tests/support/cluster.h"
-#include "tests/support/printed.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/printed.h"
 
 namespace kv739::test {
 

@@ -14,8 +14,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "tests/support/client.h"
-#include "tests/support/process.h"
+#include "tests/support/process/client.h"
+#include "tests/support/process/process.h"
 
 namespace kv739::test {
 

@@ -20,8 +20,8 @@
 #include "tests/fault/model/harness.h"
 #include "tests/fault/model/placement.h"
 #include "tests/fault/model/slot_mover.h"
-#include "tests/support/cluster.h"
-#include "tests/support/private_world.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/private_world.h"
 
 namespace kv739::test {
 namespace {

@@ -19,8 +19,8 @@
 #include "absl/time/clock.h"
 #include "tests/fault/model/calls.h"
 #include "tests/fault/model/harness.h"
-#include "tests/support/cluster.h"
-#include "tests/support/private_world.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/private_world.h"
 
 namespace kv739::test {
 namespace {

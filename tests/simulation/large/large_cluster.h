@@ -17,7 +17,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "kv/cluster/cluster_map.h"
 #include "server/host/host.h"
-#include "tests/simulation/sim_disk_directory.h"
+#include "tests/simulation/machine/sim_disk_directory.h"
 #include "tests/simulation/world_queue.h"
 
 namespace kv739::world {

@@ -10,8 +10,8 @@
 
 #include "absl/container/btree_map.h"
 #include "tests/simulation/large/large_cluster.h"
-#include "tests/simulation/sim_server.h"
-#include "tests/support/memory_engine.h"
+#include "tests/simulation/machine/sim_server.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::world {
 

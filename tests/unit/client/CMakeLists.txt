@@ -6,17 +6,17 @@ target_link_libraries(kv739_fake_server PUBLIC kv739_proto kv739_common)
 
 # The parts without sockets.
 kv739_tests(client_parts_tests PREFIX client_
-  TESTS routing_test.cc session_test.cc timer_wheel_test.cc wake_up_test.cc engine_test.cc engine_map_test.cc
-    engine_random_test.cc lock_test.cc now_test.cc range_and_token_test.cc server_health_test.cc
-    first_call_test.cc
-  OPTIMIZED engine_random_test.cc
+  TESTS engine/routing_test.cc engine/session_test.cc engine/timer_wheel_test.cc runtime/wake_up_test.cc engine/engine_test.cc engine/engine_map_test.cc
+    engine/engine_random_test.cc coordination/lock_test.cc runtime/now_test.cc engine/range_and_token_test.cc engine/server_health_test.cc
+    engine/first_call_test.cc
+  OPTIMIZED engine/engine_random_test.cc
   COVERS client/
   LIBS kv739_client_full LABELS unit)
 
 # The C interface.
 kv739_tests(client_api_tests PREFIX client_
-  TESTS classic_test.cc handle_test.cc callbacks_test.cc scan_test.cc membership_test.cc fork_test.cc
-    coexistence_test.cc connect_test.cc batch_test.cc execute_test.cc observe_test.cc
+  TESTS api/classic_test.cc api/handle_test.cc api/callbacks_test.cc api/scan_test.cc api/membership_test.cc api/fork_test.cc
+    api/coexistence_test.cc api/connect_test.cc api/batch_test.cc api/execute_test.cc api/observe_test.cc
   COVERS client/
   LIBS kv739_fake_server 739kv LABELS unit)
 

@@ -1,22 +1,22 @@
 # Tests of this folder.
 kv739_tests(kv_tests PREFIX kv_
-  TESTS command_test.cc directory_test.cc old_rules_test.cc state_machine_test.cc scan_test.cc exactly_once_test.cc
-    session_table_test.cc replay_test.cc snapshot_test.cc session_check_test.cc session_owner_test.cc
-    snapshot_content_test.cc directory_groups_test.cc slots_test.cc slot_move_test.cc
-    backup_state_test.cc data_model_replay_test.cc transaction_rules_test.cc watch_start_test.cc
-    value_type_test.cc apply_memory_test.cc survey_test.cc watch_pages_test.cc joined_hash_test.cc
-  SECOND session_table_test.cc snapshot_content_test.cc directory_groups_test.cc
-  APART joined_hash_test.cc
-  OPTIMIZED scan_test.cc directory_test.cc
+  TESTS format/command_test.cc directory/directory_test.cc upgrade/old_rules_test.cc apply/state_machine_test.cc read/scan_test.cc apply/exactly_once_test.cc
+    apply/session_table_test.cc apply/replay_test.cc snapshot/snapshot_test.cc snapshot/session_check_test.cc apply/session_owner_test.cc
+    snapshot/snapshot_content_test.cc directory/directory_groups_test.cc slots/slots_test.cc slots/slot_move_test.cc
+    apply/backup_state_test.cc apply/data_model_replay_test.cc transaction/transaction_rules_test.cc watch/watch_start_test.cc
+    format/value_type_test.cc apply/apply_memory_test.cc survey/survey_test.cc watch/watch_pages_test.cc read/joined_hash_test.cc
+  SECOND apply/session_table_test.cc snapshot/snapshot_content_test.cc directory/directory_groups_test.cc
+  APART read/joined_hash_test.cc
+  OPTIMIZED read/scan_test.cc directory/directory_test.cc
   COVERS kv/
   LIBS kv739_memory_engine LABELS unit TIMEOUT 300)
 kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
-    request_frames_test.cc transaction_request_test.cc net/tls_reload_test.cc
-    batch_run_test.cc key_walk_test.cc update_test.cc collection_elements_test.cc
+    request/request_frames_test.cc request/transaction_request_test.cc net/tls_reload_test.cc
+    request/batch_run_test.cc request/key_walk_test.cc request/update_test.cc collection/collection_elements_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
-    namespace_change_test.cc net/outgoing_frame_test.cc text_encoding_test.cc
+    directory/namespace_change_test.cc net/outgoing_frame_test.cc base/text_encoding_test.cc
   COVERS kv/ kv/cluster/ kv/net/
   LIBS kv739_memory_engine kv739_test_certificates LABELS unit)
 kv739_tests(kv_store_tests PREFIX kv_

@@ -6,8 +6,8 @@ set(paper core_test.cc paper_election_test.cc paper_replication_test.cc paper_cl
 set(holding_back thrift_test.cc holding_back_test.cc)
 kv739_tests(raft_tests PREFIX raft_
   TESTS lease_test.cc script_test.cc
-  SUPPORT ${parts} ${paper} ${holding_back} ${PROJECT_SOURCE_DIR}/tests/support/raft_script.cc
-    ${PROJECT_SOURCE_DIR}/tests/support/sim_disk.cc
+  SUPPORT ${parts} ${paper} ${holding_back} ${PROJECT_SOURCE_DIR}/tests/support/raft/raft_script.cc
+    ${PROJECT_SOURCE_DIR}/tests/support/raft/sim_disk.cc
   COVERS raft/
   LIBS kv739_raft_describe LABELS unit TIMEOUT 60)
 kv739_add_test(raft_parts_test raft_tests ARGS ${parts} LABELS unit TIMEOUT 60)

@@ -2,7 +2,7 @@
 // back to older copies. The core says so and changes nothing.
 #include <gtest/gtest.h>
 
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

@@ -1,7 +1,7 @@
 // A leader whose disk stops answering must not keep the group to itself.
 #include <gtest/gtest.h>
 
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

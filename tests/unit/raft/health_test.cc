@@ -1,7 +1,7 @@
 // Members that answer heartbeats, but lag or are slow (raft/health.cc).
 #include <gtest/gtest.h>
 
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

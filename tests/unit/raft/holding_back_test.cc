@@ -7,7 +7,7 @@
 #include <set>
 
 #include "raft/thrift.h"
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

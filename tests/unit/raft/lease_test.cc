@@ -2,7 +2,7 @@
 // followers do for it.
 #include <gtest/gtest.h>
 
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

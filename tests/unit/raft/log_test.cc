@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/support/sim_random.h"
+#include "tests/support/raft/sim_random.h"
 
 namespace kv739::raft {
 namespace {

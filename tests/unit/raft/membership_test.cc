@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "raft/core.h"
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

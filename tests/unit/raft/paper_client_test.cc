@@ -1,7 +1,7 @@
 // Rules of the thesis on reads and on handing leadership over.
 #include <gtest/gtest.h>
 
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

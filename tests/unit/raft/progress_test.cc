@@ -4,7 +4,7 @@
 
 #include <deque>
 
-#include "tests/support/sim_random.h"
+#include "tests/support/raft/sim_random.h"
 
 namespace kv739::raft {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "tests/support/raft_fixture.h"
+#include "tests/support/raft/raft_fixture.h"
 
 namespace kv739::raft {
 namespace {

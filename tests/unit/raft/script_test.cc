@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/support/paths.h"
-#include "tests/support/raft_script.h"
+#include "tests/support/process/paths.h"
+#include "tests/support/raft/raft_script.h"
 
 namespace kv739::sim {
 namespace {

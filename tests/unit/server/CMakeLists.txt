@@ -3,7 +3,7 @@
 # Clusters of replica hosts in one thread.
 add_library(kv739_host_cluster STATIC
   ${PROJECT_SOURCE_DIR}/tests/support/host_cluster.cc
-  ${PROJECT_SOURCE_DIR}/tests/support/storage_steps.cc)
+  ${PROJECT_SOURCE_DIR}/tests/support/storage/storage_steps.cc)
 kv739_warnings(kv739_host_cluster)
 kv739_seldom(kv739_host_cluster)
 kv739_unity(kv739_host_cluster)
@@ -15,7 +15,7 @@ set(replica_tests replica/old_values_test.cc
   replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
   replica/replica_store_test.cc replica/slot_mover_test.cc replica/slot_message_test.cc
   replica/lock_queue_test.cc replica/slow_members_test.cc
-  base/space_ledger_test.cc base/reclaim_policy_test.cc)
+  base/space_ledger_test.cc os/reclaim_policy_test.cc)
 kv739_tests(server_host_tests
   TESTS host/host_test.cc host/scan_host_test.cc host/quiet_host_test.cc host/host_threads_test.cc
     host/host_fault_test.cc host/host_audit_test.cc host/turn_host_test.cc
@@ -55,14 +55,14 @@ kv739_add_test(http_server_test server_peer_tests ARGS http_server_test.cc
 kv739_tests(server_rpc_tests
   TESTS rpc/rpc_service_test.cc rpc/rpc_stream_test.cc rpc/client_port_test.cc rpc/rpc_peers_test.cc rpc/rpc_join_test.cc
     rpc/snapshot_stream_test.cc rpc/admin_test.cc rpc/group_changes_test.cc peer/rpc_message_codec_test.cc
-    peer/rpc_transport_test.cc peer/acceptor_test.cc net/tcp_options_test.cc forward/forwarder_test.cc
+    peer/rpc_transport_test.cc peer/acceptor_test.cc net/tcp_options_test.cc request/forwarder_test.cc
     rpc/watch_stream_test.cc
   COVERS server/rpc/ server/net/ server/peer/ server/request/ server/frontend/ server/frontend/native/
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests
-  TESTS gateway/request_test.cc gateway/guard_test.cc gateway/routes_test.cc base/access_test.cc
-    base/usable_memory_test.cc base/audit_log_test.cc gateway/transaction_json_test.cc
-    gateway/watch_test.cc gateway/history_test.cc gateway/range_routes_test.cc
+  TESTS frontend/http/request_test.cc frontend/http/guard_test.cc frontend/http/routes_test.cc auth/access_test.cc
+    os/usable_memory_test.cc auth/audit_log_test.cc frontend/http/transaction_json_test.cc
+    frontend/http/watch_test.cc rpc/history_test.cc frontend/http/range_routes_test.cc
     metrics/readiness_test.cc peer/address_hints_test.cc
     membership/map_events_test.cc
   COVERS server/frontend/http/ server/metrics/ server/auth/ server/os/ server/request/
@@ -77,7 +77,7 @@ kv739_tests(port_tests TESTS net/ports_test.cc
   LIBS kv739_redis kv739_test_certificates LABELS unit threads)
 
 # The write-ahead log.
-add_library(kv739_wal_test_support STATIC ${PROJECT_SOURCE_DIR}/tests/support/wal_model.cc)
+add_library(kv739_wal_test_support STATIC ${PROJECT_SOURCE_DIR}/tests/support/storage/wal_model.cc)
 kv739_warnings(kv739_wal_test_support)
 target_link_libraries(kv739_wal_test_support PUBLIC kv739_fake_disk)
 kv739_tests(wal_tests
@@ -98,7 +98,7 @@ kv739_tests(server_tests
     membership/neighbors_test.cc base/released_bytes_test.cc
     membership/server_health_test.cc membership/link_watch_test.cc membership/group_size_test.cc
     membership/directory_client_test.cc metrics/metrics_page_test.cc metrics/condition_test.cc
-  SUPPORT base/load_sample_test.cc base/outer_logging_test.cc
+  SUPPORT replica/load_sample_test.cc log/outer_logging_test.cc
   OPTIMIZED membership/group_keeper_model_test.cc membership/leader_balance_test.cc
   COVERS server/membership/ server/metrics/ server/log/ server/base/ server/join/
   LIBS kv739_server nlohmann_json::nlohmann_json LABELS unit)
@@ -110,10 +110,10 @@ kv739_tests(outer_tests
   TESTS config/configuration_test.cc config/outer_command_line_test.cc
     config/outer_settings_test.cc config/peers_test.cc join/first_start_test.cc
     join/discovery_test.cc join/joining_test.cc join/outer_data_directory_test.cc join/startup_test.cc
-    outer_supervisor_socket_test.cc outer_supervisor_test.cc
-  SUPPORT base/bind_address_test.cc metrics/outer_metrics_test.cc format_test.cc
+    supervisor/outer_supervisor_socket_test.cc supervisor/outer_supervisor_test.cc
+  SUPPORT os/bind_address_test.cc metrics/outer_metrics_test.cc format_test.cc
   SECOND join/discovery_test.cc config/outer_command_line_test.cc join/first_start_test.cc format_test.cc
-    metrics/outer_metrics_test.cc outer_supervisor_socket_test.cc
+    metrics/outer_metrics_test.cc supervisor/outer_supervisor_socket_test.cc
   COVERS server/ server/config/ server/join/ server/metrics/
   LIBS kv739_server kv739_test_process nlohmann_json::nlohmann_json LABELS unit)
 kv739_add_test(bind_address_test outer_tests ARGS bind_address_test.cc LABELS unit rpc)

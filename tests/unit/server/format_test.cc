@@ -20,9 +20,9 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "kv/apply/state_machine.h"
 #include "kv/cluster/cluster_map.h"
 #include "kv/format/command.h"
-#include "kv/state_machine.h"
 #include "kv/store/engine.h"
 #include "server/host/host.h"
 #include "server/join/data_directory.h"
@@ -30,8 +30,8 @@
 #include "server/replica/replica_store.h"
 #include "server/wal/segment.h"
 #include "server/wal/wal.h"
-#include "tests/support/paths.h"
-#include "tests/support/test_keys.h"
+#include "tests/support/process/paths.h"
+#include "tests/support/security/test_keys.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {

@@ -1,5 +1,5 @@
 // The disk that tests rely on misbehaves exactly as it is told to.
-#include "tests/support/fake_file_system.h"
+#include "tests/support/storage/fake_file_system.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tests/support/history.h"
+#include "tests/support/history/history.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/support/linearizability.h"
-#include "tests/support/real_time.h"
+#include "tests/support/history/linearizability.h"
+#include "tests/support/history/real_time.h"
 
 namespace kv739::test {
 namespace {

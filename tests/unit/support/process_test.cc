@@ -1,4 +1,4 @@
-#include "tests/support/process.h"
+#include "tests/support/process/process.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/support/ports.h"
-#include "tests/support/tcp.h"
+#include "tests/support/process/ports.h"
+#include "tests/support/process/tcp.h"
 
 namespace kv739::test {
 namespace {

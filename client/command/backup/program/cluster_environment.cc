@@ -13,8 +13,8 @@
 
 #include "absl/time/clock.h"
 #include "client/admin/cluster_client.h"
-#include "client/client.h"
 #include "client/command/backup/program/stop_signal.h"
+#include "client/runtime/client.h"
 #include "kv/base/descriptor.h"
 #include "kv/base/fields.h"
 #include "kv/cluster/default_server.h"

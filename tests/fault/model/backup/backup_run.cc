@@ -11,7 +11,7 @@
 #include "tests/fault/model/backup/restore_faults.h"
 #include "tests/fault/model/backup/source.h"
 #include "tests/fault/model/calls.h"
-#include "tests/support/private_world.h"
+#include "tests/support/process/private_world.h"
 
 namespace kv739::test {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "tests/support/client.h"
-#include "tests/support/cluster.h"
-#include "tests/support/process.h"
+#include "tests/support/process/client.h"
+#include "tests/support/process/cluster.h"
+#include "tests/support/process/process.h"
 
 namespace kv739::test {
 

@@ -14,7 +14,7 @@
 #include "tests/fault/model/calls.h"
 #include "tests/fault/model/check.h"
 #include "tests/fault/model/harness.h"
-#include "tests/support/private_world.h"
+#include "tests/support/process/private_world.h"
 
 namespace kv739::test {
 namespace {

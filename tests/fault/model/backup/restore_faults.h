@@ -6,8 +6,8 @@
 
 #include "absl/status/status.h"
 #include "tests/fault/model/backup/commands.h"
-#include "tests/support/client.h"
-#include "tests/support/cluster.h"
+#include "tests/support/process/client.h"
+#include "tests/support/process/cluster.h"
 
 namespace kv739::test {
 

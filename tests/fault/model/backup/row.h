@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "tests/support/client.h"
+#include "tests/support/process/client.h"
 
 namespace kv739::test {
 

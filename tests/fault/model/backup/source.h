@@ -18,7 +18,7 @@
 #include "tests/fault/model/check.h"
 #include "tests/fault/model/harness.h"
 #include "tests/fault/model/slot_mover.h"
-#include "tests/support/cluster.h"
+#include "tests/support/process/cluster.h"
 
 namespace kv739::test {
 

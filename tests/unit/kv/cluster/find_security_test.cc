@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "tests/support/process.h"
+#include "tests/support/process/process.h"
 
 namespace kv739::kv {
 namespace {

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "tests/support/certificates.h"
-#include "tests/support/pki.h"
+#include "tests/support/security/certificates.h"
+#include "tests/support/security/pki.h"
 
 namespace kv739 {
 namespace {

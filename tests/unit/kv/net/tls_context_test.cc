@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "kv/net/tls.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 
 namespace kv739 {
 namespace {

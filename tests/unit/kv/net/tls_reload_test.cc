@@ -14,8 +14,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/net/tls.h"
-#include "tests/support/certificates.h"
-#include "tests/support/pki.h"
+#include "tests/support/security/certificates.h"
+#include "tests/support/security/pki.h"
 
 namespace kv739 {
 namespace {

@@ -16,8 +16,8 @@
 #include "absl/strings/str_cat.h"
 #include "kv/store/buffer_table.h"
 #include "kv/store/engine.h"
-#include "tests/support/memory_engine.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/support/storage/memory_engine.h"
+#include "tests/unit/kv/apply/state_support.h"
 
 namespace kv739::kv {
 namespace {

@@ -15,7 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/store/engine.h"
 #include "rocksdb/env.h"
-#include "tests/support/test_keys.h"
+#include "tests/support/security/test_keys.h"
 
 namespace kv739::kv {
 namespace {

@@ -25,9 +25,9 @@
 #include "kv/store/rocks_encryption.h"
 #include "kv/store/rocks_log.h"
 #include "kv/store/rocks_support.h"
-#include "tests/support/nonce_watch.h"
-#include "tests/support/test_keys.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/support/security/nonce_watch.h"
+#include "tests/support/security/test_keys.h"
+#include "tests/unit/kv/apply/state_support.h"
 #include "tests/unit/kv/store/faulty_files.h"
 
 namespace kv739::kv {

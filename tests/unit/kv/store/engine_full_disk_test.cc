@@ -12,7 +12,7 @@
 
 #include "absl/time/clock.h"
 #include "kv/store/engine.h"
-#include "tests/support/private_world.h"
+#include "tests/support/process/private_world.h"
 
 namespace kv739::kv {
 namespace {

@@ -23,7 +23,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/unit/kv/apply/state_support.h"
 
 namespace kv739::kv {
 namespace {

@@ -18,7 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/store/engine.h"
 #include "kv/store/rocks_file_system.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/unit/kv/apply/state_support.h"
 
 namespace kv739::kv {
 namespace {

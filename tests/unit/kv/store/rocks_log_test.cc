@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <string>
 
-#include "tests/support/process.h"
+#include "tests/support/process/process.h"
 
 namespace kv739::kv {
 namespace {

@@ -17,8 +17,8 @@
 #include "absl/strings/ascii.h"
 #include "kv/store/engine.h"
 #include "kv/store/rocks_manifest.h"
-#include "tests/support/paths.h"
-#include "tests/support/process.h"
+#include "tests/support/process/paths.h"
+#include "tests/support/process/process.h"
 
 namespace kv739::kv {
 namespace {

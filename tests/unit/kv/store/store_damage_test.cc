@@ -28,8 +28,8 @@
 #include "absl/strings/str_format.h"
 #include "kv/store/engine.h"
 #include "kv/store/rocks_encryption.h"
-#include "tests/support/test_keys.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/support/security/test_keys.h"
+#include "tests/unit/kv/apply/state_support.h"
 #include "tests/unit/kv/store/faulty_files.h"
 
 namespace kv739::kv {

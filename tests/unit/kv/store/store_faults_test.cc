@@ -21,7 +21,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/store/engine.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/unit/kv/apply/state_support.h"
 #include "tests/unit/kv/store/faulty_files.h"
 
 namespace kv739::kv {

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::kv {
 namespace {

@@ -21,7 +21,7 @@
 #include "server/membership/room_reports.h"
 #include "server/replica/move/slot_message.h"
 #include "server/replica/transaction/transaction_message.h"
-#include "tests/support/paths.h"
+#include "tests/support/process/paths.h"
 
 namespace kv739::server::released_bytes_test {
 namespace {

@@ -28,7 +28,7 @@
 #include "server/replica/backup/checksum_message.h"
 #include "server/replica/backup/pause_budget.h"
 #include "tests/support/host_cluster.h"
-#include "tests/support/memory_storage.h"
+#include "tests/support/storage/memory_storage.h"
 
 namespace kv739::server {
 namespace {

@@ -17,8 +17,8 @@
 #include "server/host/host.h"
 #include "server/replica/replica_store.h"
 #include "server/wal/wal_thread.h"
-#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::server {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/range_merge.h"
+#include "client/engine/range_merge.h"
 #include "kv/index/key_index.h"
 #include "kv/request/key_walk.h"
 #include "tests/unit/server/host/data_model_fixture.h"

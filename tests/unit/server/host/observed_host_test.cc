@@ -16,8 +16,8 @@
 #include "server/log/slow_log.h"
 #include "server/membership/room_reports.h"
 #include "tests/support/host_cluster.h"
-#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::server {
 namespace {

@@ -19,8 +19,8 @@
 #include "server/replica/snapshot/snapshot_receiver.h"
 #include "server/replica/snapshot/snapshot_store.h"
 #include "tests/support/host_cluster.h"
-#include "tests/support/memory_engine.h"
 #include "tests/support/requests.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::server {
 namespace {

@@ -13,7 +13,7 @@
 #include "kv/request/range.h"
 #include "kv/request/view.h"
 #include "server/replica/backup/cut_message.h"
-#include "server/replica/backup/view_memory.h"
+#include "server/replica/view/view_memory.h"
 #include "tests/support/host_cluster.h"
 
 namespace kv739::server {

@@ -21,7 +21,7 @@
 #include "server/http/gzip.h"
 #include "server/http/producer.h"
 #include "server/http/server.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 
 namespace kv739::http {
 namespace {

@@ -18,7 +18,7 @@
 #include "server/join/data_directory.h"
 #include "server/os/exit_code.h"
 #include "server/wal/wal.h"
-#include "tests/support/test_keys.h"
+#include "tests/support/security/test_keys.h"
 #include "tests/unit/server/outer_temp_dir.h"
 
 namespace kv739::server {

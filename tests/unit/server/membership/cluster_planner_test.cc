@@ -823,10 +823,9 @@ TEST(ClusterPlannerTest, SpreadsOverHostsWhileServersChange) {
   PlannerWorld world(10);
   world.map.feature_level = kv::kFeatureLevel;
   ASSERT_EQ(world.Wait(kCalm / 2), std::nullopt);
-  for (const size_t crowded : {1, 2}) {
-    world.map.nodes[crowded].address = {"h0", 5000 + static_cast<int>(crowded)};
-  }
-  ASSERT_TRUE(world.Do(kv::AddNode{{"late", 5000}}).ok());
+  world.map.nodes[1].address = {"h0", 5001};
+  world.map.nodes[2].address = {"h0", 5002};
+  world.Join(11, 1);
   const auto change = world.Look();
   ASSERT_TRUE(change.has_value());
   EXPECT_TRUE(std::holds_alternative<kv::ExchangeNodes>(*change));

@@ -10,7 +10,7 @@
 #include <random>
 #include <vector>
 
-#include "tests/support/sim_random.h"
+#include "tests/support/raft/sim_random.h"
 
 namespace kv739::server {
 namespace {

@@ -24,7 +24,7 @@
 #include "absl/synchronization/notification.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/timed_file_system.h"
-#include "tests/support/paths.h"
+#include "tests/support/process/paths.h"
 #include "tests/support/requests.h"
 #include "tests/unit/server/outer_temp_dir.h"
 

@@ -21,7 +21,7 @@
 #include "server/http/server.h"
 #include "server/os/listen_address.h"
 #include "server/peer/acceptor.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 
 namespace kv739::server {
 namespace {

@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 #include "server/peer/acceptor.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 
 namespace kv739::server {
 namespace {

@@ -18,8 +18,8 @@
 #include "absl/strings/str_cat.h"
 #include "kv/collection/elements.h"
 #include "kv/collection/members.h"
-#include "tests/support/paths.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/support/process/paths.h"
+#include "tests/unit/kv/apply/state_support.h"
 
 namespace kv739::kv {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 #include "tests/unit/server/redis/slot_fixture.h"
 
 namespace kv739::redis {

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 #include "tests/unit/server/redis/slot_fixture.h"
 
 namespace kv739::redis {

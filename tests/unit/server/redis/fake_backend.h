@@ -17,7 +17,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "kv/collection/root.h"
-#include "kv/mutation.h"
+#include "kv/format/mutation.h"
 #include "kv/request/transaction.h"
 #include "kv/transaction/evaluation.h"
 #include "server/redis/workspace/backend.h"

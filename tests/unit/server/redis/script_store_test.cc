@@ -13,7 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/store/space_ledger.h"
 #include "server/redis/commands/sha1.h"
-#include "tests/support/certificates.h"
+#include "tests/support/security/certificates.h"
 #include "tests/unit/server/redis/session_fixture.h"
 
 namespace kv739::redis {

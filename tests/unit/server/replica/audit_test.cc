@@ -13,7 +13,7 @@
 #include "kv/store/engine.h"
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/task_table.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::server {
 namespace {

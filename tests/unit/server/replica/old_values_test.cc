@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "tests/unit/kv/state_support.h"
+#include "tests/unit/kv/apply/state_support.h"
 
 namespace kv739::server {
 namespace {

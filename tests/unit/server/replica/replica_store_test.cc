@@ -11,8 +11,8 @@
 
 #include "kv/cluster/cluster_map.h"
 #include "kv/format/records.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/memory_engine.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::server {
 namespace {

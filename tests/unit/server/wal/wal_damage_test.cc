@@ -15,9 +15,9 @@
 #include "server/wal/record.h"
 #include "server/wal/segment.h"
 #include "server/wal/wal.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/test_keys.h"
-#include "tests/support/wal_model.h"
+#include "tests/support/security/test_keys.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/wal_model.h"
 
 namespace kv739::wal {
 namespace {

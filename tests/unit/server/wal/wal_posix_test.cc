@@ -18,7 +18,7 @@
 
 #include "gtest/gtest.h"
 #include "server/wal/wal.h"
-#include "tests/support/wal_model.h"
+#include "tests/support/storage/wal_model.h"
 
 namespace {
 

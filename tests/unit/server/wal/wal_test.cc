@@ -14,9 +14,9 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "server/wal/replay.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/test_keys.h"
-#include "tests/support/wal_model.h"
+#include "tests/support/security/test_keys.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/wal_model.h"
 
 namespace kv739::wal {
 namespace {

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "gtest/gtest.h"
-#include "tests/support/fake_file_system.h"
-#include "tests/support/wal_model.h"
+#include "tests/support/storage/fake_file_system.h"
+#include "tests/support/storage/wal_model.h"
 
 namespace kv739::wal {
 namespace {

@@ -1,0 +1,59 @@
+// Decides which servers of a cluster file a host runs, where their data is, and
+// whether they run under a supervisor. The data directories are the only record
+// of the servers that were added on a host.
+#ifndef KV739_SERVER_SUPERVISOR_HOST_LAUNCH_H_
+#define KV739_SERVER_SUPERVISOR_HOST_LAUNCH_H_
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "kv/cluster/cluster_map.h"
+#include "server/config/command_line.h"
+#include "server/config/configuration.h"
+#include "server/supervisor/supervisor.h"
+
+namespace kv739::server {
+
+// With the value 1, even one server runs under a supervisor, which stays when
+// its last server is stopped through the API. With any value, such as the
+// packaged service's "auto", servers that are no members wait to be added.
+inline constexpr char kSuperviseVariable[] = "KV739_SUPERVISE";
+// Its value when a server has restarted itself only to wait for `member add`.
+inline constexpr char kSuperviseToJoin[] = "to-join";
+
+struct OwnedServer {
+  kv::Address address;
+  std::string data;
+  std::shared_ptr<const kv::ClusterMap> map;  // null if it cannot be read
+  bool left = false;
+};
+
+// The root for servers that are added beside the one in `data`. It is not below
+// `data`, which users delete to replace that one server.
+std::string MembersRoot(const std::string& data);
+
+// The servers in the directories `root`/HOST-PORT, and with `or_in_root` the
+// one in `root` itself. A server that never finished joining is left out,
+// because it must not join unasked. The result is sorted by directory.
+std::vector<OwnedServer> FindOwnedServers(const std::string& root,
+                                          const Settings& settings,
+                                          bool or_in_root = false);
+
+// Without -c, sets the root of the host's data. For --listen auto, where the
+// number of servers may change, also finds the directory of the only one.
+absl::Status FindDataRoot(CommandLine* line, Configuration* found);
+
+// Whether a command line that names one server runs it under a supervisor.
+bool NeedsSupervisor(const CommandLine& line, const Configuration& found);
+
+// The servers of the cluster file that are on this host, and the other members
+// whose directories it owns. `command` is the command line of this process.
+absl::StatusOr<SupervisorConfig> HostSupervisor(
+    const std::vector<std::string>& command, const CommandLine& line,
+    const Configuration& found);
+
+}  // namespace kv739::server
+
+#endif  // KV739_SERVER_SUPERVISOR_HOST_LAUNCH_H_

@@ -1,0 +1,181 @@
+// The StartPort of supervisor.h.
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "kv/cluster/supervisor_protocol.h"
+#include "kv739/v1/admin.grpc.pb.h"
+#include "server/auth/access_setup.h"
+#include "server/auth/security_monitor.h"
+#include "server/base/clock.h"
+#include "server/join/data_directory.h"
+#include "server/join/encryption.h"
+#include "server/join/inquiries.h"
+#include "server/join/node_questions.h"
+#include "server/join/waiting_server.h"
+#include "server/log/logging.h"
+#include "server/membership/map_file.h"
+#include "server/os/bind_address.h"
+#include "server/os/local_address.h"
+#include "server/rpc/admin_service.h"
+#include "server/rpc/grpc_status.h"
+#include "server/supervisor/supervisor.h"
+
+namespace kv739::server {
+namespace {
+
+using SharedMap = std::shared_ptr<const kv::ClusterMap>;
+
+SharedMap SavedMap(const Settings& settings, const std::string& data) {
+  return ReadMapFile(DataDirectory::MapPath(data),
+                     ReadKeyring(settings, data).value_or(kv::Keyring()))
+      .value_or(nullptr);
+}
+
+// The saved cluster map's servers, and then those of the cluster file.
+std::vector<kv::Address> KnownServers(const Configuration& found,
+                                      const std::string& data) {
+  std::vector<kv::Address> servers;
+  if (const SharedMap map = SavedMap(found.settings, data)) {
+    for (const kv::NodeInfo& node : map->nodes) servers.push_back(node.address);
+  }
+  for (const kv::ServerLine& line : found.cluster->servers) {
+    servers.push_back(line.address);
+  }
+  return servers;
+}
+
+class GrpcStartPort : public StartPort, private v1::Admin::Service {
+ public:
+  GrpcStartPort(kv::Address server, std::string data, std::string socket,
+                ReadConfiguration read)
+      : server_(std::move(server)),
+        data_(std::move(data)),
+        socket_(std::move(socket)),
+        read_(std::move(read)) {}
+
+  absl::Status Listen() {
+    const absl::StatusOr<Configuration> found = read_();
+    if (!found.ok()) return found.status();
+    const Settings& settings = found->settings;
+    tls_mode_ = settings.tls_mode;
+    auto access = MakeAccess(tls_mode_,
+                             {settings.tls_ca, settings.tls_certificate,
+                              settings.tls_key, settings.tls_revoked},
+                             /*kernel_tls=*/false, {});
+    if (!access.ok()) return access.status();
+    access_ = *std::move(access);
+    const std::vector<kv::Address> known = KnownServers(*found, data_);
+    const uint16_t port = kv::StartPortOf(server_).port;
+    for (const kv::Address& s : known) {  // A server's port is no start port.
+      if (s.port == port && IsLocalHost(s.host)) return absl::OkStatus();
+    }
+    const auto bind = ChooseBindAddress(settings.bind, server_, known);
+    if (!bind.ok()) return bind.status();
+    auto listener = StartWaitingServer(
+        absl::StrCat(bind->substr(0, bind->rfind(':')), ":", port), {}, 0,
+        access_, this);
+    if (!listener.ok()) return listener.status();
+    listener_ = *std::move(listener);
+    monitor_.emplace(access_, std::make_shared<ReloadTrigger>());
+    return absl::OkStatus();
+  }
+
+ private:
+  grpc::Status StartServer(grpc::ServerContext* context,
+                           const v1::StartServerRequest* request,
+                           v1::StartServerResponse* response) override {
+    auto asked = ToSupervisorRequest(*request);
+    if (absl::Status may = Permitted(*context); !may.ok()) asked = may;
+    const auto process =
+        asked.ok() ? kv::AskSupervisorAt(socket_, *asked) : asked.status();
+    if (!process.ok()) return ToGrpcStatus(process.status());
+    if (!request->only_ask()) {
+      LogInfo(EventType::kSecurity, context->peer(), " has started ",
+              asked->server.ToString());
+    }
+    response->set_pid(process->pid);
+    response->set_ended(process->how);
+    return grpc::Status::OK;
+  }
+
+  absl::Status Permitted(const grpc::ServerContext& context) const {
+    const absl::StatusOr<Configuration> found = read_();
+    if (!found.ok() || found->settings.tls_mode != tls_mode_) {
+      return absl::PermissionDeniedError(
+          "the cluster file or the settings of its host are invalid, or "
+          "tls.mode has changed; restart kv739d there, and read its log");
+    }
+    const auto& metadata = context.client_metadata();
+    SharedMap map;
+    if (access_->tls() != nullptr && metadata.contains("authorization")) {
+      map = RunningMap(*found);
+      if (map == nullptr) {
+        return absl::PermissionDeniedError(
+            "a token cannot be checked while no server of the cluster runs; "
+            "start the first server with an admin certificate (--cert and "
+            "--key), or restart kv739d on its host");
+      }
+    }
+    Callers callers(std::make_shared<Access>(access_->mode(), access_->tls(),
+                                             [map] { return map; }));
+    absl::Status may = callers.Check(context, CallerMust::kBeOperator);
+    if (may.ok() && callers.Of(context).value_or(nullptr) == nullptr) {
+      may = HostTrust{found->settings.trust_local,
+                      found->settings.allow_remote_admin}
+                .CheckAdmin(IsPeerOfThisHost(context.peer()), context.peer());
+    }
+    const auto wanted = metadata.find(kClusterMetadata);
+    const auto own = DataDirectory::ReadIdentity(data_);
+    if (may.ok() && wanted != metadata.end() && own.ok() &&
+        !wanted->second.starts_with(FormatId(own->cluster_id))) {
+      return absl::PermissionDeniedError(absl::StrCat(
+          "its data belongs to another cluster, ", FormatId(own->cluster_id)));
+    }
+    return may;
+  }
+
+  // The saved map may have a token that was removed later, so tokens are
+  // checked against that of a running server, unless it is older. Null if none
+  // responds in time.
+  SharedMap RunningMap(const Configuration& found) const {
+    const absl::Time end = MonotonicTime() + 4 * kInquireTimeout;
+    const auto own = DataDirectory::ReadIdentity(data_);
+    const auto inquire = OverTheNetwork(nullptr, Credentials(access_)).inquire;
+    for (const kv::Address& other : KnownServers(found, data_)) {
+      if (MonotonicTime() >= end) break;
+      const auto reply = inquire(other, server_, kInquireTimeout);
+      if (reply.ok() && !reply->is_new &&
+          (!own.ok() || own->cluster_id == reply->map->cluster_id)) {
+        const SharedMap saved = SavedMap(found.settings, data_);
+        return saved && saved->epoch > reply->map->epoch ? saved : reply->map;
+      }
+    }
+    return nullptr;
+  }
+
+  const kv::Address server_;
+  const std::string data_;
+  const std::string socket_;
+  const ReadConfiguration read_;
+  std::string tls_mode_;
+  std::shared_ptr<const Access> access_;    // knows no tokens
+  std::optional<SecurityMonitor> monitor_;  // reloads the TLS files
+  std::unique_ptr<Presence> listener_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<StartPort>> StartPort::Open(
+    const SupervisedServer& server, const std::string& socket,
+    ReadConfiguration read) {
+  auto address = kv::Address::Parse(server.address);
+  if (!address.ok()) return address.status();
+  auto port = std::make_unique<GrpcStartPort>(*std::move(address), server.data,
+                                              socket, std::move(read));
+  if (absl::Status status = port->Listen(); !status.ok()) return status;
+  return port;
+}
+
+}  // namespace kv739::server
