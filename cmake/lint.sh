@@ -25,6 +25,15 @@ command_tidy() {
   check_sources tidy "${files[@]}"
 }
 
+# Prints the files that are new since the first release. A file that was rewritten and
+# then moved no longer resembles its origin, so renames are also followed commit by commit.
+new_files() {
+  git diff --name-only --diff-filter=A --find-renames=30% -l0 "$FIRST_RELEASE" | grep -vxFf <(
+    git log --reverse --format= --name-status --diff-filter=R --find-renames -l0 "$FIRST_RELEASE..HEAD" |
+      awk 'NR == FNR { old[$0]; next } $2 in old { old[$3]; print $3 }' \
+        <(git ls-tree -r --name-only "$FIRST_RELEASE") -)
+}
+
 # Files from before the first release are left as they are; renamed ones are
 # not new. What is found in older headers does not count.
 command_lint() {
@@ -33,8 +42,8 @@ command_lint() {
   git cat-file -e "$FIRST_RELEASE^{commit}" 2>/dev/null ||
     die "lint compares with commit $FIRST_RELEASE, which this clone does not have: git fetch --unshallow"
   local file cpp=() python=() javascript=() scripts=() failed=()
-  while IFS= read -r -d '' file; do
-    [[ -f $file ]] || continue
+  while IFS= read -r file; do
+    [[ -f $file && ! -L $file ]] || continue
     case $file in
       *.cc | *.c | *.h) cpp+=("$file") ;;
       *.py) python+=("$file") ;;
@@ -42,7 +51,7 @@ command_lint() {
       *.sh) scripts+=("$file") ;;
       *) if head -c 64 "$file" | grep -qaE '^#!.*(bash|/sh)\b'; then scripts+=("$file"); fi ;;
     esac
-  done < <(git diff -z --name-only --diff-filter=A --find-renames=30% -l0 "$FIRST_RELEASE")
+  done < <(new_files)
   shellcheck --external-sources "${scripts[@]}" || failed+=(shellcheck)
   flake8 "${python[@]}" || failed+=(flake8)
   mypy --strict --no-error-summary --cache-dir=/dev/null client/python/{kv739,backend} \
