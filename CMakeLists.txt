@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(kv739 VERSION 0.7.0 LANGUAGES C CXX)
 set(KV739_PRERELEASE "dev")  # "dev" between releases
 
@@ -18,10 +18,11 @@ endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(GNUInstallDirs)
+include(Compiler)  # accepted compilers, language level
 if(KV739_CLIENT_ONLY)
   include(ClientOnly)
 else()
-  include(Toolchain)   # language level, warnings, sanitizers, ccache
+  include(Toolchain)   # flags, warnings, sanitizers, ccache
 endif()
 if(KV739_PRODUCTION AND PROJECT_IS_TOP_LEVEL)
   include(Production)  # hardening; inside another project, that project's flags apply

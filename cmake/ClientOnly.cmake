@@ -1,11 +1,6 @@
 # lib739kv as a part of somebody else's build: that build's flags, compiler
 # launcher and linker hold, and its warnings are not errors. Of the toolchain
 # only the functions are taken, without what it sets for everything.
-set(CMAKE_CXX_STANDARD 20)
-set(CMAKE_CXX_STANDARD_REQUIRED ON)
-set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-
 function(kv739_toolchain_functions)
   include(Toolchain)
 endfunction()

@@ -20,7 +20,7 @@ function(kv739_precompile_headers)
   get_directory_property(options COMPILE_OPTIONS)
   foreach(kind exceptions no-exceptions)
     add_custom_command(OUTPUT ${kind}.pch DEPFILE ${kind}.pch.d
-      COMMAND ${CMAKE_CXX_COMPILER_LAUNCHER} ${CMAKE_CXX_COMPILER} -std=c++20 -O2 -fPIC -f${kind}
+      COMMAND ${CMAKE_CXX_COMPILER_LAUNCHER} ${CMAKE_CXX_COMPILER} -std=c++${CMAKE_CXX_STANDARD} -O2 -fPIC -f${kind}
         ${options} -fpch-instantiate-templates -Xclang -fno-pch-timestamp ${includes}
         -MD -MF ${kind}.pch.d -o ${kind}.pch -c -x c++-header /usr/include/features.h
       COMMAND_EXPAND_LISTS VERBATIM)

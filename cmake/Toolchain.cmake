@@ -1,10 +1,28 @@
-# Language level, warnings and sanitizers for everything of ours. Generated code
+# Flags, warnings and sanitizers for everything of ours. Generated code
 # and headers of other projects are exempt from the warnings.
-set(CMAKE_CXX_STANDARD 20)
-set(CMAKE_CXX_STANDARD_REQUIRED ON)
-set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_C_STANDARD 11)
-set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+
+# kv739_gcc_directory(result compiler): the GCC installation that a compiler takes libstdc++ from.
+function(kv739_gcc_directory result compiler)
+  execute_process(COMMAND ${compiler} -print-file-name=crtbeginS.o OUTPUT_VARIABLE file
+    OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+  file(REAL_PATH ${file} file)
+  cmake_path(GET file PARENT_PATH ${result})
+  return(PROPAGATE ${result})
+endfunction()
+
+# Clang must use the standard library that ships, but it looks for GCC only in /usr.
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND PROJECT_IS_TOP_LEVEL)
+  kv739_gcc_directory(wanted g++)
+  kv739_gcc_directory(found ${CMAKE_CXX_COMPILER})
+  if(NOT found STREQUAL wanted)
+    add_compile_options(--gcc-install-dir=${wanted})
+    add_link_options(--gcc-install-dir=${wanted})
+  endif()
+endif()
+
+# The programs and the library contain their libstdc++, so that they run on hosts that have only
+# Debian's. It stays hidden, because Debian's C++ libraries keep using their own.
+add_link_options($<$<LINK_LANGUAGE:CXX>:-static-libstdc++> LINKER:--exclude-libs,libstdc++.a)
 
 # RelWithDebInfo keeps assert(): a broken invariant stops the process in
 # production too. Line tables are enough for a stack trace or a flame graph, and
@@ -33,6 +51,8 @@ endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   # gcc collects its garbage from 128 MB on, which every unit here exceeds.
   add_compile_options(--param=ggc-min-heapsize=600000)
+  # Debian's Abseil includes <ciso646>, which answers with #warning.
+  add_compile_options(-Wno-cpp)
 else()
   # As gcc does by default; jemalloc frees faster when it is given the size.
   add_compile_options(-fsized-deallocation)
@@ -81,7 +101,7 @@ list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER ${KV739_PACKAGES_LAUNCHER})
 
 find_program(KV739_LLD ld.lld)
 if(KV739_LLD)
-  add_link_options(-fuse-ld=lld)
+  set(CMAKE_LINKER_TYPE LLD)
 endif()
 
 # Most of a compiler's time goes into headers, and into what each source makes of

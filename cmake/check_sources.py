@@ -26,7 +26,7 @@ def read_units() -> list[Unit]:
         if file.suffix == ".cxx":
             sources = re.findall(r'#include "(.*)"', file.read_text())
         words = shlex.split(entry["command"].replace("-isystem ", "-isystem"))
-        wanted = ("-D", "-I", "-isystem", "-W", "-std", "-fno-exceptions", "-fsized")
+        wanted = ("-D", "-I", "-isystem", "-W", "-std", "-fno-exceptions", "-fsized", "--gcc")
         units.append((sources, [word for word in words if word.startswith(wanted)]))
     return units
 
@@ -54,7 +54,7 @@ def select(files: list[str]) -> list[Unit]:
             selected.append((chosen, flags))
             pending -= set(chosen)
     for source in sorted(pending):  # compiled by a test, or only in another preset
-        standard = "-std=c11" if source.endswith(".c") else "-std=c++20"
+        standard = "-std=c23" if source.endswith(".c") else "-std=c++23"
         selected.append(([source], [standard, f"-I{ROOT}/client"]))
     return selected
 
@@ -66,12 +66,13 @@ def check(tool: str, unit: Unit, files: list[str]) -> bool:
         file.write("".join(f'#include "{source}"\n' for source in sources))
         file.flush()
         path = file.name if len(sources) > 1 else sources[0]
-        command = ["gcc", "-fsyntax-only", path, *flags]
+        command = ["gcc", "-fsyntax-only", path, "-Wno-cpp"]
+        command += [flag for flag in flags if not flag.startswith("--gcc")]
         if path.endswith(".cc"):
             command.append("-Wno-subobject-linkage")
         if tool == "tidy":
             lines = json.dumps([{"name": f"/{name}"} for name in files])
-            command = ["clang-tidy", "--quiet", "--warnings-as-errors=*", "--header-filter=.*",
+            command = ["clang-tidy-22", "--quiet", "--warnings-as-errors=*", "--header-filter=.*",
                        f"--line-filter={lines}", path, "--", *flags, "-Wno-error",
                        "-Wreserved-identifier"]
         result = subprocess.run(command, capture_output=True, text=True, errors="replace")

@@ -13,7 +13,7 @@ coverage_lines() {
   # Objects of the two folders count also when no program has them.
   (cd build/coverage &&
     find raft kv -name '*.gcno' -print0 |
-    xargs -0 -r -n 8 llvm-cov gcov --relative-only --source-prefix "$OLDPWD" --stdout 2>/dev/null) |
+    xargs -0 -r -n 8 llvm-cov-22 gcov --relative-only --source-prefix "$OLDPWD" --stdout 2>/dev/null) |
     awk -F: '
       $2 + 0 == 0 && $3 == "Source" {
         file = $4; sub(/^(\.\.\/)+/, "", file); wanted = file ~ /^(raft|kv)\//

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Another Debian in a directory, for ./run deep systems. As root.
 #
-#   debian_tree.sh make TREE CODENAME    a bare system with git, and this working tree in /src
+#   debian_tree.sh make TREE CODENAME    a bare system with git and micromamba; this working tree is /src
 #   debian_tree.sh run TREE COMMAND...   runs it in /src, as this process and with this /tmp
 #
 # The compiler cache is TREE.ccache, and outlives the tree.
@@ -11,7 +11,8 @@ case $1 in
   make)
     rm -rf --one-file-system "$tree"
     mkdir -p "$tree/src" "$tree/root/.cache/ccache" "$tree.ccache"
-    debootstrap --variant=minbase --include=git "$3" "$tree" >/dev/null
+    debootstrap --variant=minbase --include=git,ca-certificates "$3" "$tree" >/dev/null
+    cp "$(command -v micromamba)" "$tree/usr/bin/"
     cp /etc/resolv.conf "$tree/etc/"
     echo '127.0.0.1 localhost' >"$tree/etc/hosts"
     printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$tree/usr/sbin/policy-rc.d"  # no services

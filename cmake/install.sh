@@ -5,7 +5,7 @@
 
 # What a build needs: Debian's package, then the program or pkg-config module that shows
 # on any system that it is there. CMake finds the others, or does without them.
-readonly BUILD_NEEDS='cmake:cmake ninja-build:ninja g++:g++ clang:clang++ git:git pkg-config:pkg-config
+readonly BUILD_NEEDS='ninja-build:ninja g++:g++ clang-22:clang++-22 git:git pkg-config:pkg-config
   protobuf-compiler:protoc protobuf-compiler-grpc:grpc_cpp_plugin libgrpc++-dev:grpc++
   libprotobuf-dev:protobuf libabsl-dev:absl_base libssl-dev:libssl librocksdb-dev:rocksdb
   zlib1g-dev:zlib prometheus-cpp-dev:prometheus-cpp-core libcli11-dev:CLI11 libyaml-cpp-dev:yaml-cpp
@@ -20,7 +20,7 @@ declare -Ar PACKAGES=(
   [clients]='curl redis-tools'  # for the first steps in the README
   # And the tools that are unpacked below.
   # Go's packages take longer than all of these.
-  [test]='curl nodejs dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
+  [test]='curl dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
     default-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
     iproute2 python3-redis python3-rq python3-yaml python3-cryptography e2fsprogs
@@ -31,7 +31,7 @@ declare -Ar PACKAGES=(
   [firefox]='libnss3-tools'
   # For the long tests of Redis clients; and the npm packages that are installed below.
   [redis_clients]='python3-django-redis python3-limits ruby-redis ruby-activesupport php-cli php-redis
-    nodejs ruby-sidekiq python3-celery python3-rq php-illuminate-queue php-illuminate-redis
+    ruby-sidekiq python3-celery python3-rq php-illuminate-queue php-illuminate-redis
     php-illuminate-events php-symfony-lock php-symfony-cache php-symfony-messenger
     php-symfony-redis-messenger golang-go golang-gopkg-redis.v5-dev'
   # For the long tests of the Helm chart; and the programs of conda-forge below.
@@ -43,15 +43,15 @@ declare -Ar PACKAGES=(
   [compare]='python3 iproute2 e2fsprogs etcd-client redis-tools'
   [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
-  [tidy]='clang-tidy'
+  [tidy]='clang-tidy-22'
   [lint]='shellcheck flake8 mypy eslint'
   [released]='python3 zstd'
   [abi]='abigail-tools'
   [production]='dpkg-dev binutils'
   [package]='fakeroot lintian'
   [try_package]='debootstrap iproute2 python3'
-  [sanitize]='libclang-rt-dev llvm'  # llvm-symbolizer names the frames of a report
-  [fuzz]='libclang-rt-dev llvm'
+  [sanitize]='libclang-rt-22-dev llvm-22'  # llvm-symbolizer names the frames of a report
+  [fuzz]='libclang-rt-22-dev llvm-22'
 )
 
 # Debian 12, Debian 13, Ubuntu 24.04, and the systems that are built on them.
@@ -88,6 +88,8 @@ install_packages() {
     # shellcheck disable=SC2206  # words are what is wanted
     if [[ $set == build ]] && ! has_known_packages; then check_build_needs; else wanted+=(${PACKAGES[$set]}); fi
   done
+  if [[ " $* " == *' build '* ]]; then require_gcc; require_cmake; fi
+  if [[ " $* " =~ \ (test|redis_clients)\  ]]; then require_node; fi
   if ! has_known_packages; then
     ((${#wanted[@]} == 0)) || say "continuing without installing these, or their equivalents: ${wanted[*]}"
     return
@@ -144,8 +146,6 @@ install_npm_clients() {
   local wanted=tests/redis/clients/package.json target=$STATE/redis-clients log=$STATE/log/npm.log
   cmp -s "$wanted" "$target/installed.json" && return
   [[ ${KV739_NO_INSTALL:-} != 1 ]] || die "the npm packages of $wanted are missing"
-  # Other builds of Node.js include npm, and conflict with Debian's package of it.
-  command -v npm >/dev/null || apt_install npm
   say "installing the npm packages of $wanted"
   mkdir -p "$target" "$STATE/log"
   cp "$wanted" "$target"

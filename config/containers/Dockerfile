@@ -2,6 +2,9 @@
 #   docker build -f config/containers/Dockerfile -t kv739 .
 # kv739-start describes what it runs.
 FROM debian:12 AS build
+# ./run fetches GCC and CMake with it, because Debian's are too old.
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+RUN apt-get update && apt-get install --no-install-recommends -y ca-certificates
 WORKDIR /kv739
 # A change to the sources repeats neither this installation nor most of the compiling.
 COPY run .

@@ -20,7 +20,10 @@ echo VERSION_CODENAME=trixie >"$KV739_OS_RELEASE"
 # mock FILE <SCRIPT
 mock() { { echo '#!/bin/bash' && cat; } >"$1" && chmod +x "$1"; }
 # At the lowest priority, this test would starve beside others.
-for tool in renice cmake promtool nginx haproxy etcd redis-server; do mock ".local/tools/$tool" </dev/null; done
+for tool in renice promtool nginx haproxy etcd redis-server; do mock ".local/tools/$tool" </dev/null; done
+for tool in g++:16 cmake:'cmake version 4.10.1' node:v26.1.0; do
+  mock ".local/tools/${tool%:*}" <<<"echo ${tool#*:}"
+done
 mock .local/tools/ctest <<<'echo "  Test #1: slow_test"'
 mock .local/tools/dpkg-query <<<'[[ $* == *clang-format ]] || printf installed'
 mock .local/tools/sudo <<<'exec "$@"'
@@ -69,6 +72,10 @@ check 2 0 'no such part' deep ''
 
 APT_ERROR='Could not get lock /var/lib/apt/lists/lock' check 0 3 'waiting .*lists/lock' install format
 APT_ERROR='No space left' check 1 1 'No space left' install format
+
+mock .local/tools/g++ <<<'echo 14'
+KV739_NO_INSTALL=1 check 1 0 'needs GCC 16 or later.*micromamba' install build
+mock .local/tools/g++ <<<'echo 16'
 
 printf 'VERSION_CODENAME=xia\nUBUNTU_CODENAME=noble\n' >"$KV739_OS_RELEASE"
 APT_ERROR='No space left' check 1 1 'No space left' install format

@@ -10,8 +10,9 @@ mkdir system
 export PATH=$dir/system:$PATH CCACHE_DIR=$dir/cache
 
 cat >CMakeLists.txt <<TEXT
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(tiny CXX)
+include($cmake/Compiler.cmake)
 include($cmake/Toolchain.cmake)
 include($cmake/Precompiled.cmake)
 set(KV739_PRECOMPILED_HEADERS $dir/system/library.h)
@@ -35,7 +36,7 @@ install_package() {
 for precompile in ON OFF; do
   for version in 1 22; do
     install_package "$version"
-    cmake -G Ninja -B "$precompile" -DCMAKE_CXX_COMPILER=clang++ -DKV739_PRECOMPILE="$precompile"
+    cmake -G Ninja -B "$precompile" -DCMAKE_CXX_COMPILER=clang++-22 -DKV739_PRECOMPILE="$precompile"
     cmake --build "$precompile"
     built=0
     "$precompile/tiny" || built=$?

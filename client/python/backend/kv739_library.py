@@ -16,7 +16,7 @@ from kv739_project import MODULE, ROOT, version
 
 NAME = "lib739kv.so.1"
 
-_PACKAGES = """cmake make g++ pkg-config libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev
+_PACKAGES = """make pkg-config libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev
     libssl-dev libxxhash-dev""".split()
 # Each compiler process needs about 1 GiB.
 _MOST_JOBS = 4
@@ -84,9 +84,12 @@ def _checked(library: str) -> Path:
 
 def _compile(build: Path) -> Path:
     if not shutil.which("cmake"):
-        raise _Unusable("cmake is not on PATH")
+        raise _Unusable("cmake is not on PATH; the build needs CMake 4.4 and GCC 16, or later")
     options = ["-DKV739_CLIENT_ONLY=ON", "-DCMAKE_CXX_FLAGS_RELWITHDEBINFO=-O2"]
     options.append("-DCMAKE_BUILD_TYPE=RelWithDebInfo")
+    # The wheel must also run on hosts whose libstdc++ is older than the compiler's.
+    flags = f"{os.environ.get('LDFLAGS', '')} -static-libstdc++"
+    options.append(f"-DCMAKE_SHARED_LINKER_FLAGS={flags}")
     if shutil.which("ninja"):
         options.append("-GNinja")
     configured = subprocess.run(

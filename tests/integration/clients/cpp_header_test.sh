@@ -1,16 +1,14 @@
 #!/usr/bin/env bash
 # kv739.hpp under every warning that its users may have as an error: with the
-# build's compiler and clang, in C++17 and C++20, and without exceptions.
+# build's compiler and gcc, in C++17 and C++23, and without exceptions.
 # cpp_header_test.sh C++_COMPILER
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 readonly options=(-fsyntax-only -Iclient -Wall -Wextra -Wpedantic -Wshadow -Wconversion
   -Wsign-conversion -Wold-style-cast -Wnon-virtual-dtor -Wunused -Werror)
 
-compilers=("$1")
-if command -v clang++ >/dev/null; then compilers+=(clang++); fi
-for compiler in "${compilers[@]}"; do
-  for standard in 17 20; do
+for compiler in "$1" g++; do
+  for standard in 17 23; do
     "$compiler" "-std=c++$standard" "${options[@]}" client/examples/example_hpp.cc
   done
   "$compiler" -std=c++17 "${options[@]}" -fno-exceptions -fno-rtti -x c++ - <<'END'

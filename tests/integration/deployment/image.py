@@ -42,10 +42,11 @@ def import_debian(scratch: Path) -> None:
     """Stands in for the Dockerfile's base images, so that no registry is needed."""
     tree, archive = scratch / "debian", scratch / "debian.tar"
     subprocess.run(["debootstrap", "--variant=minbase", "bookworm", tree], check=True)
+    shutil.copy(shutil.which("micromamba"), tree / "usr/bin")
     subprocess.run(["tar", "-cf", archive, "-C", tree, "."], check=True)
     podman("import", "--change=ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin", archive,
            "localhost/debian:12")
-    podman("tag", "debian:12", "localhost/debian:12-slim")
+    podman("tag", "debian:12", "localhost/debian:12-slim", "localhost/mambaorg/micromamba:2")
 
 
 class Image:
@@ -230,8 +231,8 @@ def compose(network: Network, image: Image) -> None:
 
 
 def main() -> int:
-    missing = [program for program in ("podman", "debootstrap", "docker-compose", "redis-cli")
-               if not shutil.which(program)]
+    programs = ("podman", "debootstrap", "docker-compose", "redis-cli", "micromamba")
+    missing = [program for program in programs if not shutil.which(program)]
     clone_newns = 0x20000
     if missing or os.geteuid() != 0 or ctypes.CDLL(None).unshare(clone_newns) != 0:
         print(f"skipped: needs {', '.join(missing) or 'root'}; as root: ./run install test image")

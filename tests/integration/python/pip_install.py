@@ -131,10 +131,10 @@ class BuiltLibraryTest(PipTest):
             self.skipTest("lib739kv is installed")
         path = self.path_with()
         dpkg = Path(path, "dpkg-query")
-        dpkg.write_text("#!/bin/sh\nprintf '%s installed\\n' make g++ pkg-config libssl-dev\n")
+        dpkg.write_text("#!/bin/sh\nprintf '%s installed\\n' make pkg-config libssl-dev\n")
         dpkg.chmod(0o755)
         self.assertIn(
-            "apt install cmake libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libxxhash-dev",
+            "apt install libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libxxhash-dev",
             self.failed_build(PATH=path),
         )
 

@@ -9,7 +9,7 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 
 cat > "$dir/CMakeLists.txt" << END
-cmake_minimum_required(VERSION 3.20)
+cmake_minimum_required(VERSION 4.4)
 project(user C)
 file(WRITE \${CMAKE_BINARY_DIR}/main.c "int main(void) { return 0; }")
 foreach(package RocksDB Boost yaml-cpp CLI11 nlohmann_json GTest benchmark)
