@@ -13,8 +13,8 @@ has_version() {
 
 # require_micromamba NAME VERSION
 require_micromamba() {
-  [[ ${KV739_NO_INSTALL:-} != 1 ]] && command -v micromamba >/dev/null ||
-    die "kv739 needs $1 $2 or later, and there is none on PATH. Install it, or put micromamba
+  if [[ ${KV739_NO_INSTALL:-} != 1 ]] && command -v micromamba >/dev/null; then return; fi
+  die "kv739 needs $1 $2 or later, and there is none on PATH. Install it, or put micromamba
 on PATH, so that ./run can fetch it from conda-forge. $USE_IMAGE"
 }
 

@@ -23,7 +23,7 @@
 //   (zone_spread.h)                           | four voters become five or
 //                                             | three, calm_ticks after servers
 //                                             | have joined or were removed
-//   without zones, a host has too many        | two servers trade places at once
+//   without zones, a host has too many        | two trade places at once
 //   a server that is short of disk space      | its groups give slots away
 //   slots that are to move (kv::PlanSlots)    | the first set that may begin,
 //                                             | calm_ticks after servers have

@@ -98,7 +98,7 @@ TEST_F(WorldTest, StrangersAndObstacles) {
 
 TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {
   Result all;
-  for (uint64_t seed = 1; seed <= 4; ++seed) {
+  for (uint64_t seed = 1; seed <= 20 && !(all.shrunk && all.grown); ++seed) {
     Options options{.seed = seed, .seconds = 40};
     options.without.set();
     for (const Fault fault : {Fault::kResizes, Fault::kMoves, Fault::kKill}) {

@@ -441,8 +441,7 @@ void AddRebalance(Command* app) {
                {"kv739 rebalance pause"},
                [=](Context& c) { return Rebalance(c, *what, *dry_run); });
   rebalance
-      ->add_option("ACTION", *what,
-                   "pause, resume or status (default: resume)")
+      ->add_option("ACTION", *what, "pause, resume or status (default: resume)")
       ->check(CLI::IsMember({"pause", "resume", "status"}));
   rebalance->add_flag("--dry-run", *dry_run, "Only show the planned moves");
   rebalance->footer(kRebalanceHelp);

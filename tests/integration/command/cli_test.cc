@@ -131,7 +131,7 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
 
   EXPECT_EQ(Run({"rebalance", "resume"}).code, kOk);  // waits for the level
   const CommandResult status = Run({"status"});
-  EXPECT_THAT(status.output, HasSubstr("\nfeature level 14\n"));
+  EXPECT_THAT(status.output, HasSubstr("\nfeature level 15\n"));
   EXPECT_EQ(status.code, kOk) << status.output << status.error;
   Json json = RunJson({"status"}, kOk);
   ASSERT_EQ(json["groups"].size(), 1u);

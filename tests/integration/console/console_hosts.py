@@ -66,8 +66,8 @@ class ConsoleCase(fixture.Case):
 
     def browse(self, host: str, *steps: str) -> None:
         result = self.cluster.call(
-            [*host.split(), "node", fixture.ROOT / "tests/integration/console/console.mjs", self.url,
-             *self.sign_in, *steps], timeout_s=500)
+            [*host.split(), "node", fixture.ROOT / "tests/integration/console/console.mjs",
+             self.url, *self.sign_in, *steps], timeout_s=500)
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
 
     def use_console(self, host: str) -> None:

@@ -99,8 +99,9 @@ class Life(HostsCase):
 
     def start_program(self) -> None:
         prefix = self.site.prefix
+        source = fixture.ROOT / "tests/integration/hosts/separate_hosts_program.c"
         self.site.app.run(
-            f"cc -Wall -Wextra -Werror {fixture.ROOT}/tests/integration/hosts/separate_hosts_program.c"
+            f"cc -Wall -Wextra -Werror {source}"
             f" -o program -pthread -I{prefix}/include -L$LD_LIBRARY_PATH -l739kv")
         self.program = subprocess.Popen(
             self.site.app.command(f"exec ./program {CLUSTER_FILE}"), env=self.site.environment,

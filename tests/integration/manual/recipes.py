@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """Runs the shell blocks of the manual and compares their output with the page.
 
-    tests/integration/manual/recipes.py                         all pages, with build/release
-    tests/integration/manual/recipes.py --programs DIR PAGE     one page, with kv739 and kv739d of DIR
-    tests/integration/manual/recipes.py --print PAGE            the real output, to refresh a transcript
+    recipes.py                         all pages, with build/release
+    recipes.py --programs DIR PAGE     one page, with kv739 and kv739d of DIR
+    recipes.py --print PAGE            the real output, to refresh a transcript
 
 Each page runs top to bottom in one bash, in an empty directory, against a new cluster of
 config/local.conf. The cluster has a private network, so the documented ports are always free.

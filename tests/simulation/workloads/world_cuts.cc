@@ -107,7 +107,8 @@ void Cuts::SendNextRound(const std::shared_ptr<Rounds>& rounds) {
   const std::vector<raft::GroupId> groups = rounds->run.groups();
   for (const raft::GroupId group : groups) {
     Send(kv::BackupRequestFor(group, round), kRoundNanos,
-         [this, rounds, answers, group, all = groups.size()](kv::Result got) {
+         [this, rounds, answers, group,
+          all = groups.size()](const kv::Result& got) {
            if (!answers->emplace(group, backup::AnswerOf(got)).second ||
                answers->size() < all) {
              return;

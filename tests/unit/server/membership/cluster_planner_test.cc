@@ -305,7 +305,7 @@ TEST(ClusterPlannerTest, ARemovalShortensOnlyTheDefaultWaitOfADrainedGroup) {
   }
 }
 
-TEST(ClusterPlannerTest, HostsAreSpreadAtOnceOnlyAfterTheFirstStart) {
+TEST(ClusterPlannerTest, HostsAreSpreadAtOnce) {
   PlannerWorld world(6);
   for (int i = 0; i < 3; ++i) {
     world.map.nodes[i].address = {"h0", static_cast<uint16_t>(5000 + i)};
@@ -317,8 +317,7 @@ TEST(ClusterPlannerTest, HostsAreSpreadAtOnceOnlyAfterTheFirstStart) {
   world.map = first;
   ++world.map.epoch;  // past that of the exchange
   world.Join(100, 1);
-  EXPECT_FALSE(world.Wait(kCalm - 1));
-  EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(kCalm * 3)), nullptr);
+  EXPECT_NE(As<kv::ExchangeNodes>(world.Wait(kCalm - 1)), nullptr);
 }
 
 TEST(ClusterPlannerTest, PausedAndHeldItBeginsNothing) {
