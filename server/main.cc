@@ -23,6 +23,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/base/notification.h"
+#include "server/config/choose_security.h"
 #include "server/config/command_line.h"
 #include "server/config/configuration.h"
 #include "server/config/memory_defaults.h"
@@ -297,7 +298,10 @@ int Supervise(const CommandLine& line, const Configuration& found,
                    : HostSupervisor(arguments, line, found);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
   ::unsetenv(kSuperviseVariable);
-  config->read = [&line] { return LoadConfiguration(line, /*resumes=*/true); };
+  config->read = [&line] {
+    auto now = LoadConfiguration(line, /*resumes=*/true);
+    return now.ok() ? ChooseSecurity(line, getenv, *std::move(now)) : now;
+  };
   return RunSupervisor(*std::move(config));
 }
 
@@ -338,9 +342,11 @@ int Main(int argc, const char* const* argv) {
   if (!found.ok()) return Complain(found.status(), kExitUsage);
   const MemoryBudget memory = MemoryOfServer(*found);
   FitDefaultsTo(memory, &*found);
-  if (line->action == CommandLine::Action::kPrintSettings) {
-    return Print(found->ToYaml());
-  }
+  // Printed settings may be used again, so they keep tls.mode as it was given.
+  const std::string given = found->ToYaml();
+  found = ChooseSecurity(*line, getenv, *std::move(found));
+  if (!found.ok()) return Complain(found.status(), kExitUsage);
+  if (line->action == CommandLine::Action::kPrintSettings) return Print(given);
   if (line->action != CommandLine::Action::kRunSupervisor) {
     const absl::Status status = FindDataRoot(&*line, &*found);
     if (!status.ok()) return Complain(status, kExitUsage);

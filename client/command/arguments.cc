@@ -63,7 +63,9 @@ std::unique_ptr<Command> NewParser(bool in_shell, Options* options) {
         ->type_name("CLUSTER");
     app->add_option(
            "--ca", options->security.files.ca,
-           "CA certificate that verifies the servers (default: $KV739_CA)")
+           "CA certificate that verifies the servers (default: $KV739_CA, or "
+           "cluster.pem beside the cluster file, in ~/.config/kv739 or in "
+           "/etc/kv739)")
         ->type_name("FILE")
         ->check(MayBeEmpty());
     app->add_option("--cert", options->security.files.certificate,

@@ -47,10 +47,13 @@ inline std::string ExplainRejection(Rejected what, absl::string_view reason) {
   switch (what) {
     case Rejected::kPlaintext:
       return absl::StrCat(
-          reason, "; pass the cluster's CA certificate with --ca (KV739_CA)");
+          reason,
+          "; put cluster.pem beside the cluster file or in ~/.config/kv739, or "
+          "pass the cluster's CA certificate with --ca (KV739_CA)");
     case Rejected::kTls:
-      return absl::StrCat("the server does not accept TLS (", reason,
-                          "); omit --ca (KV739_CA), or set KV739_TLS=prefer");
+      return absl::StrCat(
+          "the server does not accept TLS (", reason,
+          "); omit --ca (KV739_CA) and cluster.pem, or set KV739_TLS=prefer");
     case Rejected::kAnonymous:
       return absl::StrCat(reason,
                           "; use --cert and --key (KV739_CERT, KV739_KEY), or "
@@ -60,9 +63,10 @@ inline std::string ExplainRejection(Rejected what, absl::string_view reason) {
                           "; check --token (KV739_TOKEN), or have an admin run "
                           "`kv739 token add`");
     case Rejected::kServerCertificate:
-      return absl::StrCat("this client does not trust the server: ", reason,
-                          "; check --ca (KV739_CA) and the server's "
-                          "certificate");
+      return absl::StrCat(
+          "this client does not trust the server: ", reason,
+          "; check --ca (KV739_CA) or cluster.pem, and the server's "
+          "certificate");
     case Rejected::kClientCertificate:
       break;
   }

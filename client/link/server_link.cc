@@ -646,7 +646,7 @@ void ServerLink::Close(Connection* connection, absl::string_view why,
 Rejected ServerLink::RejectedByServer(const Connection& connection) const {
   if (!connection.stream.has_tls()) return Rejected::kPlaintext;
   if (!security_->token.empty()) return Rejected::kToken;
-  return security_->tls->files().certificate.empty()
+  return security_->tls->texts().certificate.empty()
              ? Rejected::kAnonymous
              : Rejected::kClientCertificate;
 }

@@ -1,14 +1,21 @@
 #include "kv/cluster/find_security.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <array>
+#include <climits>
+#include <cstdlib>
 #include <map>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "kv/cluster/cluster_pem.h"
+#include "kv/cluster/dns_name.h"
 
 namespace kv739::kv {
 namespace {
@@ -71,6 +78,35 @@ absl::Status ReadScope(Parameters parameters, ClientScope* scope) {
   return absl::OkStatus();
 }
 
+bool IsLoopbackCluster(const std::string& config) {
+  if (DnsName::IsUrl(config)) return false;
+  const absl::StatusOr<ClusterFile> cluster = LoadCluster(config);
+  return cluster.ok() && FindServerBeyondLoopback(*cluster) == nullptr;
+}
+
+void UseClusterPem(const std::string& config, const GetEnv& env,
+                   ClientSecurity* security) {
+  const std::optional<FoundPem> found = FindClusterPem(config, env);
+  if (!found) return;
+  const bool wants_tls = !security->mode.empty() || !security->token.empty() ||
+                         !security->files.key.empty();
+  // Such servers are open, unless they are reached through loopback only now.
+  if (!wants_tls && !found->beside_file && IsLoopbackCluster(config)) {
+    if (access(found->path.c_str(), R_OK) != 0) return;
+    security->mode = "prefer";
+  }
+  security->files.ca = found->path;
+}
+
+// For the audit log: "ann@app1".
+std::string UserAndHost() {
+  std::array<char, HOST_NAME_MAX + 1> host = {};
+  gethostname(host.data(), HOST_NAME_MAX);
+  const std::string user = ReadVariable(getenv, "LOGNAME");
+  return absl::CHexEscape(absl::StrCat(
+      user.empty() ? absl::StrCat(geteuid()) : user, "@", host.data()));
+}
+
 }  // namespace
 
 absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
@@ -105,10 +141,14 @@ absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,
     return absl::InvalidArgumentError(
         absl::StrCat("tls must be off, prefer or require, not ", all.mode));
   }
-  if (all.files.ca.empty() && !(all.token.empty() && all.files.key.empty())) {
-    return absl::InvalidArgumentError(
-        "a certificate or token needs TLS; name the file of the CA that signs "
-        "the servers' certificates with --ca (KV739_CA)");
+  if (all.files.ca.empty()) UseClusterPem(*config, env, &all);
+  const bool has_credentials = !all.token.empty() || !all.files.key.empty();
+  if (all.files.ca.empty() && (has_credentials || all.mode == "require")) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        has_credentials ? "a certificate or token needs TLS"
+                        : "tls=require needs a CA",
+        "; name the file of the CA that signs the servers' certificates with "
+        "--ca (KV739_CA), or put cluster.pem beside the cluster file"));
   }
   return all;
 }
@@ -117,7 +157,10 @@ absl::StatusOr<std::shared_ptr<TlsContext>> MakeTls(
     const ClientSecurity& security) {
   if (security.context != nullptr) return security.context;
   if (security.files.ca.empty()) return std::shared_ptr<TlsContext>();
-  return TlsContext::Make(security.files);
+  // A program with a token gets only the token's role.
+  return TlsContext::Make(
+      security.files, TlsSide::kClient,
+      {.name = security.token.empty() ? UserAndHost() : ""});
 }
 
 }  // namespace kv739::kv

@@ -34,6 +34,7 @@ struct ClientScope {
 // `config` if that is no file's name, and fills in what `given` leaves out from
 // there, then from KV739_CA, KV739_CERT, KV739_KEY, KV739_REVOKED, KV739_TOKEN
 // (not beside a given certificate) and KV739_TLS; tls=off leaves all of it out.
+// Without a CA it looks for cluster.pem (cluster_pem.h).
 // `namespace=NAME` and `zone=ZONE` go to *scope; without `scope`, a namespace
 // is an error. INVALID_ARGUMENT names what is wrong.
 absl::StatusOr<ClientSecurity> FindSecurity(const ClientSecurity& given,

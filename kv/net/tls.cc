@@ -4,6 +4,7 @@
 #include <openssl/evp.h>
 #include <openssl/ssl.h>
 
+#include <algorithm>
 #include <chrono>
 #include <ctime>
 #include <deque>
@@ -20,7 +21,7 @@ struct VerifiedChain {
       : certificates(std::move(chain)) {}
 
   const x509::Certificates certificates;
-  // A generation in the upper bits and the standing under it in the lowest
+  // An epoch in the upper bits and the standing under it in the lowest
   // byte, so that a chain is verified once per reload and not per request.
   mutable std::atomic<uint64_t> standing{0};
 };
@@ -75,28 +76,32 @@ absl::StatusOr<Principal> VerifyPresented(const x509::Certificates& presented,
                    "\" was rejected: ", chain.status().message()));
 }
 
+// Unique in the process, because a chain may be shown to several contexts.
+uint64_t NewStandingEpoch() {
+  static std::atomic<uint64_t> epochs{0};
+  return ++epochs;
+}
+
 bool HasExpired(const Principal& principal) {
   return principal.expires_unix != 0 && principal.expires_unix <= time(nullptr);
 }
 
 }  // namespace
 
-TlsContext::TlsContext(TlsFiles files, TlsSide side)
+TlsContext::TlsContext(TlsFiles files, TlsSide side, TlsHolder holder)
     : files_(std::move(files)),
       side_(side),
-      loader_(std::make_unique<TlsLoader>(files_, side)),
+      loader_(std::make_unique<TlsLoader>(files_, side, std::move(holder))),
       intermediates_(std::make_unique<Intermediates>()) {}
 
 TlsContext::~TlsContext() = default;
 
 absl::StatusOr<std::shared_ptr<TlsContext>> TlsContext::Make(TlsFiles files,
-                                                             TlsSide side) {
+                                                             TlsSide side,
+                                                             TlsHolder holder) {
   if (files.certificate.empty() != files.key.empty()) {
     return absl::InvalidArgumentError(
         "a certificate and its key must be given together");
-  }
-  if (side == TlsSide::kServer && files.certificate.empty()) {
-    return absl::InvalidArgumentError("a server needs a certificate");
   }
   if (files.ca.empty()) {
     return absl::InvalidArgumentError("TLS needs a CA certificate file");
@@ -104,7 +109,8 @@ absl::StatusOr<std::shared_ptr<TlsContext>> TlsContext::Make(TlsFiles files,
   // Threads of gRPC and of lib739kv may still use OpenSSL during exit(). The
   // option takes effect only in the first initialization of the process.
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
-  std::shared_ptr<TlsContext> context(new TlsContext(std::move(files), side));
+  std::shared_ptr<TlsContext> context(
+      new TlsContext(std::move(files), side, std::move(holder)));
   const absl::Status loaded = context->Refresh();
   if (!loaded.ok()) return loaded;
   return context;
@@ -116,7 +122,9 @@ absl::Status TlsContext::Refresh(bool force) {
   if (loaded.ok()) {
     const std::lock_guard lock(mutex_);
     state_ = *loaded;
-    generation_.store(state_->generation);
+    if (generation_.exchange(state_->generation) != state_->generation) {
+      standing_epoch_.store(NewStandingEpoch());
+    }
   }
   loading_.store(false);
   if (!loaded.ok()) return loaded.status();
@@ -147,6 +155,17 @@ TlsFiles TlsContext::texts() const {
   const std::shared_ptr<const TlsState> now = state();
   return {now->trust.pem, now->identity.certificate_pem, now->identity.key_pem,
           ""};
+}
+
+std::vector<std::string> TlsContext::ListedRevocations() const {
+  return state()->revocation_ids;
+}
+
+void TlsContext::SetRevocations(std::vector<std::string> sorted_ids) {
+  const std::lock_guard lock(mutex_);
+  if (sorted_ids == revocations_) return;
+  revocations_ = std::move(sorted_ids);
+  standing_epoch_.store(NewStandingEpoch());
 }
 
 absl::Status TlsContext::CheckServer(absl::string_view pem) const {
@@ -194,22 +213,29 @@ TlsContext::Standing TlsContext::StandingOf(const Principal& principal) const {
     return state_->revoked.contains(principal.certificate) ? Standing::kRevoked
                                                            : Standing::kGood;
   }
+  const uint64_t epoch = standing_epoch_.load();
   const uint64_t cached = principal.chain->standing.load();
-  if (cached >> 8 == generation()) return static_cast<Standing>(cached & 0xff);
+  if (cached >> 8 == epoch) return static_cast<Standing>(cached & 0xff);
+  const Standing standing = Examine(*principal.chain);
+  principal.chain->standing.store(epoch << 8 | static_cast<uint64_t>(standing));
+  return standing;
+}
+
+TlsContext::Standing TlsContext::Examine(const VerifiedChain& presented) const {
   const std::shared_ptr<const TlsState> now = state();
   const auto chain =
-      x509::BuildChain(now->trust.store, principal.chain->certificates,
+      x509::BuildChain(now->trust.store, presented.certificates,
                        x509::Purpose::kAny, x509::Dates::kIgnore);
-  Standing standing = Standing::kGood;
-  if (!chain.ok()) {
-    standing = Standing::kUntrusted;
-  } else if (const auto revoked = x509::FindRevoked(*chain, now->crls)) {
-    standing = revoked == chain->front() ? Standing::kRevoked
-                                         : Standing::kIssuerRevoked;
+  if (!chain.ok()) return Standing::kUntrusted;
+  x509::Certificate revoked = x509::FindRevoked(*chain, now->crls);
+  for (size_t i = 0; revoked == nullptr && i + 1 < chain->size(); ++i) {
+    const std::string id = x509::RevocationId((*chain)[i], (*chain)[i + 1]);
+    const std::lock_guard lock(mutex_);
+    if (std::ranges::binary_search(revocations_, id)) revoked = (*chain)[i];
   }
-  principal.chain->standing.store(now->generation << 8 |
-                                  static_cast<uint64_t>(standing));
-  return standing;
+  if (revoked == nullptr) return Standing::kGood;
+  return revoked == chain->front() ? Standing::kRevoked
+                                   : Standing::kIssuerRevoked;
 }
 
 absl::Status TlsContext::StillGood(const Principal& principal) const {

@@ -32,6 +32,14 @@ struct TlsFiles {
   bool operator==(const TlsFiles&) const = default;
 };
 
+// Who a program says it is if it has no certificate, and its CA file has the
+// CA's key, as cluster.pem does. It then issues itself a certificate in memory,
+// with the role node for a server and admin for a client.
+struct TlsHolder {
+  std::string name;                // "": it issues none
+  std::vector<std::string> hosts;  // of a server
+};
+
 // A server's certificate needs the role node and is used at both ends of
 // connections.
 enum class TlsSide : uint8_t { kClient, kServer };
@@ -59,7 +67,7 @@ class TlsContext {
   // the file: NOT_FOUND, INVALID_ARGUMENT (not PEM; the key of another
   // certificate), PERMISSION_DENIED (unreadable; others may read the key).
   static absl::StatusOr<std::shared_ptr<TlsContext>> Make(
-      TlsFiles files, TlsSide side = TlsSide::kClient);
+      TlsFiles files, TlsSide side = TlsSide::kClient, TlsHolder holder = {});
   ~TlsContext();
 
   // Reloads the files that have changed, or all of them with `force`. Returns
@@ -77,6 +85,12 @@ class TlsContext {
   const TlsFiles& files() const { return files_; }
   // The accepted CAs, certificate and key in PEM.
   TlsFiles texts() const;
+
+  // The x509::RevocationId() of each entry in the lists that a known CA has
+  // signed, sorted.
+  std::vector<std::string> ListedRevocations() const;
+  // Certificates that count as revoked, whatever the lists say.
+  void SetRevocations(std::vector<std::string> sorted_ids);
 
   // OK, or UNAUTHENTICATED: a certificate of the chain has expired or was
   // revoked, or its CA is no longer trusted.
@@ -102,9 +116,10 @@ class TlsContext {
   struct Intermediates;
   enum class Standing : uint8_t { kGood, kUntrusted, kRevoked, kIssuerRevoked };
 
-  TlsContext(TlsFiles files, TlsSide side);
+  TlsContext(TlsFiles files, TlsSide side, TlsHolder holder);
   std::shared_ptr<const TlsState> state() const;
   Standing StandingOf(const Principal& principal) const;
+  Standing Examine(const VerifiedChain& presented) const;
 
   const TlsFiles files_;
   const TlsSide side_;
@@ -112,8 +127,11 @@ class TlsContext {
   const std::unique_ptr<TlsLoader> loader_;
   std::atomic<int64_t> refresh_due_ms_{0};
   std::atomic<uint64_t> generation_{0};  // of state_
-  mutable std::mutex mutex_;             // guards what follows
+  // Changes with state_ and with revocations_.
+  std::atomic<uint64_t> standing_epoch_{0};
+  mutable std::mutex mutex_;  // guards what follows
   std::shared_ptr<const TlsState> state_;
+  std::vector<std::string> revocations_;
   const std::unique_ptr<Intermediates> intermediates_;
 };
 

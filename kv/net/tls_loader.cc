@@ -6,13 +6,26 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <cstdlib>
 #include <ctime>
+#include <iterator>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/net/certificates.h"
 
 namespace kv739 {
 namespace {
+
+// A self-issued certificate is valid for a year before and after its issue, so
+// that hosts with different dates accept each other. Apple's programs reject
+// one that is valid for more than 825 days.
+constexpr int kSelfIssuedDays = 365;
+
+bool IsDueForReissue(int64_t issued_unix) {
+  constexpr int64_t kMonth = int64_t{30} * 24 * 60 * 60;
+  return std::abs(time(nullptr) - issued_unix) >= kMonth;
+}
 
 absl::Status BadTlsFile(const WatchedFile& file, absl::string_view why) {
   return absl::InvalidArgumentError(absl::StrCat(file.path(), ": ", why));
@@ -125,12 +138,15 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeSslContext(
 
 }  // namespace
 
-TlsLoader::TlsLoader(const TlsFiles& files, TlsSide side)
+TlsLoader::TlsLoader(const TlsFiles& files, TlsSide side, TlsHolder holder)
     : side_(side),
       ca_(files.ca),
       certificate_(files.certificate),
-      key_(files.key, WatchedFile::Secrecy::kSecret),
-      revoked_(files.revoked) {}
+      key_(files.key),
+      revoked_(files.revoked),
+      holder_(std::move(holder)),
+      issues_(!holder_.name.empty() && files.certificate.empty() &&
+              x509::HasKey(ca_.contents().value_or(""))) {}
 
 absl::StatusOr<std::shared_ptr<const TlsState>> TlsLoader::Load(bool force) {
   auto next = std::make_shared<TlsState>();
@@ -138,7 +154,8 @@ absl::StatusOr<std::shared_ptr<const TlsState>> TlsLoader::Load(bool force) {
     const absl::Status selected = SelectFirst(next.get());
     if (!selected.ok()) return selected;
   } else {
-    bool changed = time(nullptr) >= recheck_unix_;
+    bool changed = time(nullptr) >= recheck_unix_ ||
+                   (issues_ && IsDueForReissue(issued_.unix_time));
     for (WatchedFile* file : {&ca_, &certificate_, &key_, &revoked_}) {
       changed |= file->Poll(force);
     }
@@ -189,15 +206,55 @@ absl::StatusOr<std::vector<T>> TlsLoader::ItemsOf(const WatchedFile& file,
 
 absl::StatusOr<TlsState::Trust> TlsLoader::ParseTrust(TlsStatus* notes) const {
   if (!ca_.contents().ok()) return ca_.contents().status();
-  const auto authorities = ItemsOf(
-      ca_, x509::ParseCertificates(*ca_.contents()), "certificate", notes);
+  auto authorities = ItemsOf(ca_, x509::ParseCertificates(*ca_.contents()),
+                             "certificate", notes);
   if (!authorities.ok()) return authorities.status();
+  if (issues_) {
+    // The key comes last, so a file without it may be half copied.
+    const absl::Status key = x509::ParseKey(*ca_.contents()).status();
+    if (!key.ok()) return BadTlsFile(ca_, key.message());
+    // Those who lack a new CA get its cross-signed copy in the handshake.
+    std::erase_if(*authorities, [](const x509::Certificate& authority) {
+      return X509_self_signed(authority.get(), /*verify_signature=*/0) != 1;
+    });
+  }
   return Trust{*authorities, x509::MakeStore(*authorities),
                x509::ToPem(*authorities)};
 }
 
-absl::StatusOr<TlsState::Identity> TlsLoader::ParseIdentity() const {
-  if (certificate_.path().empty()) return Identity();
+absl::StatusOr<TlsState::Identity> TlsLoader::IssueIdentity() {
+  if (!ca_.contents().ok()) return ca_.contents().status();
+  const std::string& pem = *ca_.contents();
+  if (pem == issued_.from && !IsDueForReissue(issued_.unix_time)) {
+    return issued_.identity;
+  }
+  // The signer would prompt for a pass phrase.
+  const absl::Status key = x509::ParseKey(pem).status();
+  if (!key.ok()) return BadTlsFile(ca_, key.message());
+  const Role role = side_ == TlsSide::kServer ? Role::kNode : Role::kAdmin;
+  const absl::StatusOr<pki::KeyPair> pair =
+      pki::MakeCertificate({pem, pem}, {.name = holder_.name,
+                                        .hosts = holder_.hosts,
+                                        .grants = {{role, ""}},
+                                        .days = kSelfIssuedDays,
+                                        .days_before = kSelfIssuedDays});
+  if (!pair.ok()) return BadTlsFile(ca_, pair.status().message());
+  issued_ = {{x509::ParseCertificates(pair->certificate).items,
+              x509::ParseKey(pair->key).value_or(nullptr), pair->certificate,
+              pair->key},
+             pem,
+             time(nullptr)};
+  return issued_.identity;
+}
+
+absl::StatusOr<TlsState::Identity> TlsLoader::ParseIdentity() {
+  if (issues_) return IssueIdentity();
+  if (certificate_.path().empty()) {
+    if (side_ == TlsSide::kClient) return Identity();
+    return BadTlsFile(ca_,
+                      "it has no CA key, so the server needs tls.certificate "
+                      "and tls.key; or use a file of `kv739 cert cluster`");
+  }
   if (!certificate_.contents().ok()) return certificate_.contents().status();
   if (!key_.contents().ok()) return key_.contents().status();
   const auto certificates =
@@ -228,7 +285,7 @@ absl::StatusOr<std::vector<x509::Crl>> TlsLoader::ParseCrls(
 
 // ---- selecting ----
 
-absl::Status TlsLoader::SelectFirst(TlsState* next) const {
+absl::Status TlsLoader::SelectFirst(TlsState* next) {
   auto trust = ParseTrust(&next->status);
   if (!trust.ok()) return trust.status();
   auto crls = ParseCrls(&next->status);
@@ -291,7 +348,9 @@ void TlsLoader::SelectTrustAndIdentity(TlsState* next) {
     accepted = check();
     next->identity = accepted.ok() ? *identity : current_->identity;
   }
-  if (!accepted.ok()) rejected.push_back(accepted);
+  if (!accepted.ok() && accepted != trust.status()) {
+    rejected.push_back(accepted);
+  }
 }
 
 absl::Status TlsLoader::CheckReplacement(const Identity& identity,
@@ -352,7 +411,7 @@ absl::Status TlsLoader::CheckValidNow(const x509::Certificates& chain,
                                       const std::vector<x509::Crl>& crls) {
   const auto invalid = [&](const x509::Certificate& certificate,
                            absl::string_view why) {
-    return BadTlsFile(certificate_,
+    return BadTlsFile(issues_ ? ca_ : certificate_,
                       absl::StrCat(NameInChain(chain, certificate), why));
   };
   const int64_t now = time(nullptr);
@@ -377,10 +436,12 @@ absl::Status TlsLoader::CheckValidNow(const x509::Certificates& chain,
 void TlsLoader::ReviewCrls(TlsState* next) const {
   const x509::Certificates issuers = KnownIssuers(*next);
   std::vector<x509::Crl> kept;
+  std::vector<std::string>& ids = next->revocation_ids;
   for (const x509::Crl& crl : next->crls) {
     const X509_NAME* const issuer = X509_CRL_get_issuer(crl.get());
     const std::string name = x509::NameOf(issuer);
-    const bool verified = SignerOf(crl, issuers) != nullptr;
+    const x509::Certificate signer = SignerOf(crl, issuers);
+    const bool verified = signer != nullptr;
     if (std::count(next->retained_crls.begin(), next->retained_crls.end(),
                    crl) > 0) {
       if (!verified) continue;  // its CA has been removed
@@ -397,6 +458,10 @@ void TlsLoader::ReviewCrls(TlsState* next) const {
           "intermediate one"));
     }
     kept.push_back(crl);
+    if (verified) {
+      std::ranges::move(x509::RevocationIds(crl, signer),
+                        std::back_inserter(ids));
+    }
     // Entries have only the issuer's name, which a successor may share.
     const bool ambiguous =
         !verified &&
@@ -411,6 +476,8 @@ void TlsLoader::ReviewCrls(TlsState* next) const {
     }
   }
   next->crls = std::move(kept);
+  std::ranges::sort(ids);
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
 }
 
 void TlsLoader::ReviewIdentity(TlsState* next) {

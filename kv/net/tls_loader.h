@@ -42,13 +42,14 @@ struct TlsState {
   std::vector<x509::Crl> retained_crls;
   // The entries of `crls`, for principals that come without a chain.
   absl::flat_hash_set<std::string> revoked;
+  std::vector<std::string> revocation_ids;  // see ListedRevocations()
   std::shared_ptr<SSL_CTX> ssl;
   TlsStatus status;
 };
 
 class TlsLoader {
  public:
-  TlsLoader(const TlsFiles& files, TlsSide side);
+  TlsLoader(const TlsFiles& files, TlsSide side, TlsHolder holder);
 
   // The first call fails only if a file cannot be read or parsed, because there
   // is nothing to fall back on. Later calls list such files in the status.
@@ -60,7 +61,10 @@ class TlsLoader {
 
   // The files' contents. `notes` gets defects that a first load tolerates.
   absl::StatusOr<Trust> ParseTrust(TlsStatus* notes) const;
-  absl::StatusOr<Identity> ParseIdentity() const;
+  absl::StatusOr<Identity> ParseIdentity();
+  // From the CA's key. It stays the same for a month, or until the file
+  // changes.
+  absl::StatusOr<Identity> IssueIdentity();
   absl::StatusOr<std::vector<x509::Crl>> ParseCrls(TlsStatus* notes) const;
   template <typename T>
   absl::StatusOr<std::vector<T>> ItemsOf(const WatchedFile& file,
@@ -68,7 +72,7 @@ class TlsLoader {
                                          const char* what,
                                          TlsStatus* notes) const;
 
-  absl::Status SelectFirst(TlsState* next) const;
+  absl::Status SelectFirst(TlsState* next);
   void SelectCrls(TlsState* next) const;
   void SelectTrustAndIdentity(TlsState* next);
   // Whether `identity` may replace the current one under the CAs of `next`.
@@ -86,6 +90,13 @@ class TlsLoader {
   WatchedFile certificate_;
   WatchedFile key_;
   WatchedFile revoked_;
+  const TlsHolder holder_;
+  const bool issues_;  // its own certificate
+  struct {
+    Identity identity;
+    std::string from;  // the contents of the CA file
+    int64_t unix_time = 0;
+  } issued_;
   std::shared_ptr<const TlsState> current_;  // null before the first load
   x509::Certificate first_certificate_;
   // When a certificate that was examined becomes valid or expires.

@@ -9,6 +9,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "kv/net/x509.h"
 
 namespace kv739 {
 namespace {
@@ -28,8 +29,7 @@ absl::Status CannotReadFile(const std::string& path, int error) {
 
 }  // namespace
 
-WatchedFile::WatchedFile(std::string path, Secrecy secrecy)
-    : path_(std::move(path)), secrecy_(secrecy) {
+WatchedFile::WatchedFile(std::string path) : path_(std::move(path)) {
   if (!path_.empty()) contents_ = Read(/*first=*/true);
 }
 
@@ -60,13 +60,6 @@ absl::StatusOr<std::string> WatchedFile::Read(bool first) {
   stamp_ = StampOfFile(file);
   if (first) is_pipe_ = S_ISFIFO(file.st_mode);
   if (!S_ISREG(file.st_mode) && !is_pipe_) return invalid("not a regular file");
-  if (secrecy_ == Secrecy::kSecret && !is_pipe_ &&
-      (file.st_mode & S_IRWXO) != 0) {
-    return absl::PermissionDeniedError(absl::StrCat(
-        path_,
-        ": the key is readable by every user on this host; run `chmod o= ",
-        path_, "`"));
-  }
   std::string bytes;
   std::array<char, 16 << 10> buffer;
   while (true) {
@@ -78,6 +71,12 @@ absl::StatusOr<std::string> WatchedFile::Read(bool first) {
     if (bytes.size() > kMaxBytes) {
       return invalid(absl::StrCat("larger than ", kMaxBytes >> 20, " MiB"));
     }
+  }
+  if (!is_pipe_ && (file.st_mode & S_IRWXO) != 0 && x509::HasKey(bytes)) {
+    return absl::PermissionDeniedError(absl::StrCat(
+        path_,
+        ": the key is readable by every user on this host; run `chmod o= ",
+        path_, "`"));
   }
   if (!bytes.empty()) return bytes;
   return invalid(is_pipe_ ? "the pipe is empty or was already read; use a file"

@@ -17,21 +17,17 @@ class WatchedFile {
  public:
   static constexpr size_t kMaxBytes = 64 << 20;
 
-  enum class Secrecy : uint8_t {
-    kPublic,
-    kSecret,  // rejected if every user of the host has access to it
-  };
-
   // Reads the file. The path "" stands for no file. A pipe is read only here.
-  explicit WatchedFile(std::string path, Secrecy secrecy = Secrecy::kPublic);
+  explicit WatchedFile(std::string path);
 
   // Reads the file if its metadata has changed, if the last attempt failed, or
   // if `force` is set. Returns whether contents() has changed.
   bool Poll(bool force);
 
   const std::string& path() const { return path_; }
-  // Errors begin with the path: NOT_FOUND, PERMISSION_DENIED, INVALID_ARGUMENT
-  // (empty or too large).
+  // Errors begin with the path: NOT_FOUND, PERMISSION_DENIED (also if it has a
+  // private key and every user may read it), INVALID_ARGUMENT (empty or too
+  // large).
   const absl::StatusOr<std::string>& contents() const { return contents_; }
 
  private:
@@ -40,7 +36,6 @@ class WatchedFile {
   absl::StatusOr<std::string> Read(bool first);
 
   const std::string path_;
-  const Secrecy secrecy_;
   bool is_pipe_ = false;
   Stamp stamp_ = {};
   absl::StatusOr<std::string> contents_ = std::string();

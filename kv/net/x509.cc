@@ -5,12 +5,14 @@
 #include <openssl/x509v3.h>
 
 #include <algorithm>
+#include <array>
 #include <ctime>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 
 namespace kv739::x509 {
 namespace {
@@ -104,6 +106,33 @@ std::string IdOf(const X509_NAME* issuer, const ASN1_INTEGER* serial) {
   return id.append("#").append(number.data(), number.size());
 }
 
+std::string RevocationIdOf(const Certificate& issuer,
+                           const ASN1_INTEGER* serial) {
+  const std::string both = absl::StrCat(
+      ViewOf(X509_get0_pubkey_bitstr(issuer.get())), ViewOf(serial));
+  std::array<unsigned char, EVP_MAX_MD_SIZE> hash = {};
+  EVP_Digest(both.data(), both.size(), hash.data(), nullptr, EVP_sha256(),
+             nullptr);
+  return {hash.begin(), hash.begin() + kRevocationIdBytes};
+}
+
+std::vector<const ASN1_INTEGER*> SerialsOf(const Crl& crl) {
+  // The first lookup sorts the entries, under a lock. After this one no other
+  // thread reorders them.
+  const Owned<ASN1_INTEGER> zero(ASN1_INTEGER_new());
+  ASN1_INTEGER_set(zero.get(), 0);
+  X509_CRL_get0_by_serial(crl.get(), nullptr, zero.get());
+  std::vector<const ASN1_INTEGER*> serials;
+  STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(crl.get());
+  const int count = std::max(0, sk_X509_REVOKED_num(entries));  // -1 if null
+  serials.reserve(count);
+  for (int i = 0; i < count; ++i) {
+    serials.push_back(
+        X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i)));
+  }
+  return serials;
+}
+
 }  // namespace
 
 Parsed<Certificate> ParseCertificates(absl::string_view pem, size_t limit) {
@@ -113,6 +142,10 @@ Parsed<Certificate> ParseCertificates(absl::string_view pem, size_t limit) {
 
 Parsed<Crl> ParseCrls(absl::string_view pem) {
   return ParseAll(pem, SIZE_MAX, PEM_read_bio_X509_CRL, X509_CRL_free);
+}
+
+bool HasKey(absl::string_view pem) {
+  return absl::StrContains(pem, "PRIVATE KEY-----");
 }
 
 absl::StatusOr<Key> ParseKey(absl::string_view pem) {
@@ -324,19 +357,23 @@ Certificate FindRevoked(const Certificates& chain,
 }
 
 std::vector<std::string> EntriesOf(const Crl& crl) {
-  // The first lookup sorts the entries, under a lock. After this one no other
-  // thread reorders them.
-  const Owned<ASN1_INTEGER> zero(ASN1_INTEGER_new());
-  ASN1_INTEGER_set(zero.get(), 0);
-  X509_CRL_get0_by_serial(crl.get(), nullptr, zero.get());
   std::vector<std::string> ids;
-  STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(crl.get());
-  const int count = std::max(0, sk_X509_REVOKED_num(entries));  // -1 if null
-  ids.reserve(count);
-  for (int i = 0; i < count; ++i) {
-    ids.push_back(IdOf(
-        X509_CRL_get_issuer(crl.get()),
-        X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i))));
+  for (const ASN1_INTEGER* serial : SerialsOf(crl)) {
+    ids.push_back(IdOf(X509_CRL_get_issuer(crl.get()), serial));
+  }
+  return ids;
+}
+
+std::string RevocationId(const Certificate& certificate,
+                         const Certificate& issuer) {
+  return RevocationIdOf(issuer, X509_get0_serialNumber(certificate.get()));
+}
+
+std::vector<std::string> RevocationIds(const Crl& crl,
+                                       const Certificate& issuer) {
+  std::vector<std::string> ids;
+  for (const ASN1_INTEGER* serial : SerialsOf(crl)) {
+    ids.push_back(RevocationIdOf(issuer, serial));
   }
   return ids;
 }

@@ -36,6 +36,8 @@ struct Parsed {
 Parsed<Certificate> ParseCertificates(absl::string_view pem,
                                       size_t limit = SIZE_MAX);
 Parsed<Crl> ParseCrls(absl::string_view pem);
+// Whether it has a private key, intact or not.
+bool HasKey(absl::string_view pem);
 // INVALID_ARGUMENT: there is no key, or it needs a pass phrase.
 absl::StatusOr<Key> ParseKey(absl::string_view pem);
 
@@ -76,6 +78,15 @@ Certificate FindRevoked(const Certificates& chain,
                         const std::vector<Crl>& crls);
 // The entries of `crl`, in the form of Principal::certificate.
 std::vector<std::string> EntriesOf(const Crl& crl);
+
+// How a cluster stores a revocation: a hash of the issuer's public key and the
+// serial number. The issuer's name would not do, as a successor may share it.
+inline constexpr size_t kRevocationIdBytes = 16;
+std::string RevocationId(const Certificate& certificate,
+                         const Certificate& issuer);
+// Those of the entries of `crl`, which `issuer` has signed.
+std::vector<std::string> RevocationIds(const Crl& crl,
+                                       const Certificate& issuer);
 
 }  // namespace kv739::x509
 

@@ -68,7 +68,11 @@ absl::Status CheckRoles(const Principal& principal, const kv::Request& request,
 }
 
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {
-  if (tls_ == nullptr) return Caller();
+  if (tls_ == nullptr) {
+    return absl::UnauthenticatedError(
+        "this server is open and checks no tokens; send none, or close the "
+        "cluster with `kv739 cert cluster`");
+  }
   const std::string hash = HashToken(absl::StripAsciiWhitespace(text));
   const std::shared_ptr<const kv::ClusterMap> map = map_();
   const kv::AccessToken* const token = map->FindToken(hash);

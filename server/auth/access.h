@@ -73,7 +73,7 @@ class Access {
     return caller != nullptr && tls_ != nullptr && tls_->IsStale(*caller);
   }
   // The owner of this token, for every protocol; white space around it is
-  // ignored. UNAUTHENTICATED: it is unknown. Null while there is no TLS.
+  // ignored. UNAUTHENTICATED: it is unknown, or there is no TLS.
   absl::StatusOr<Caller> OfToken(absl::string_view text) const;
   // The same, of a header `Authorization`: "Bearer TOKEN", or as browsers ask
   // for it "Basic " and NAME:TOKEN in Base64, where the name does not count.

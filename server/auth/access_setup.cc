@@ -1,24 +1,22 @@
 #include "server/auth/access_setup.h"
 
+#include <iterator>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
+#include "absl/algorithm/container.h"
+#include "kv/net/certificates.h"
 #include "server/os/exit_code.h"
+#include "server/os/local_address.h"
 
 namespace kv739::server {
 
-absl::StatusOr<std::shared_ptr<Access>> MakeAccess(absl::string_view mode,
-                                                   const TlsFiles& files,
-                                                   bool kernel_tls,
-                                                   Access::GetMap map) {
+absl::StatusOr<std::shared_ptr<Access>> MakeAccess(
+    absl::string_view mode, const TlsFiles& files, bool kernel_tls,
+    Access::GetMap map, std::vector<std::string> hosts) {
   if (mode == "off") return std::make_shared<Access>();
-  if (files.certificate.empty()) {
-    return WithExit(
-        absl::InvalidArgumentError(absl::StrCat(
-            "tls.mode is ", mode, ", which needs tls.certificate and tls.key")),
-        kExitUsage);
-  }
-  auto tls = TlsContext::Make(files, TlsSide::kServer);
+  absl::c_move(NamesAndAddressesOfThisHost(), std::back_inserter(hosts));
+  std::erase_if(hosts, [](const auto& host) { return !pki::IsHost(host); });
+  auto tls = TlsContext::Make(files, TlsSide::kServer, {hosts.front(), hosts});
   if (!tls.ok()) return WithExit(tls.status(), kExitUsage);
   return std::make_shared<Access>(
       mode == "allow" ? TlsMode::kAllow : TlsMode::kRequire, *std::move(tls),

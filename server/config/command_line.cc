@@ -149,6 +149,9 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
                 "With an empty data directory, start without waiting for "
                 "servers that do not respond. Use it only if they never ran or "
                 "are permanently lost: data that only they hold is lost.");
+  app->add_flag("--insecure", flags->line.insecure,
+                "Run without TLS and credentials, as with tls.mode: off. "
+                "Everybody who can reach the server may do everything.");
   app->add_flag("--await-restore", flags->line.await_restore,
                 "Create the cluster closed: it serves no keys until `kv739 "
                 "restore` has finished. Pass it to all servers of the new "

@@ -33,6 +33,7 @@ struct CommandLine {
   bool join = false;
   bool new_cluster = false;
   bool await_restore = false;
+  bool insecure = false;
   std::string discover;  // a DNS name
   uint32_t expect = 0;
   uint32_t group_size = 0;  // 0: not given

@@ -71,6 +71,7 @@ class Loader {
     auto file = ParseServerFile(*text, line_.config, &settings_);
     if (!file.ok()) return file.status();
     file_ = *std::move(file);
+    found_.hostless.http = file_.http_is_hostless;
     return absl::OkStatus();
   }
 
@@ -266,6 +267,7 @@ class Loader {
       if (!addr.ok()) return addr.status();
       if (rpc->port != addr->port) {
         found_.also_listen = also;
+        found_.hostless.also_listen = rpc->host.empty();
       } else if (!addr->host.empty() && addr->host != rpc->host) {
         return InvalidAt(
             file_.rpc.place,
@@ -278,6 +280,7 @@ class Loader {
     const auto name = kv::Address::Parse(self.name.text);
     if (name.ok() && name->port != rpc->port) {
       found_.also_listen = also;
+      found_.hostless.also_listen = rpc->host.empty();
     } else {
       self.addr = file_.rpc;
     }
@@ -322,6 +325,8 @@ class Loader {
     if (!bind.ok()) return bind.status();
     bind_ = *bind;
     if (bind_.empty()) return absl::OkStatus();
+    const auto listen = ParseListenAddress(said.addr);
+    found_.hostless.bind = listen.ok() && listen->host.empty();
     return settings_.Set(FindSetting("server.bind"), bind_, said.addr.place);
   }
 
@@ -363,6 +368,9 @@ class Loader {
     if (status.ok() && line_.await_restore) {
       status = settings_.Set(FindSetting("backup.await_restore"), "true",
                              "--await-restore");
+    }
+    if (status.ok() && line_.insecure) {
+      status = settings_.Set(FindSetting("tls.mode"), "off", "--insecure");
     }
     if (status.ok()) status = SetRedis();
     // A server that joins tells them to the others.

@@ -34,7 +34,13 @@ struct Configuration {
   std::string self_place;
   Said data;  // directory; without a place it is the default
   Said zone;
-  Said also_listen;      // a further host:port
+  Said also_listen;  // a further host:port
+  // Which were given without a host, as ":50051". They stand as all addresses.
+  struct {
+    bool bind = false;
+    bool also_listen = false;
+    bool http = false;
+  } hostless;
   std::string obstacle;  // for --print-settings: why `self` is not known
   // No peers are configured, and `cluster` has only this server.
   bool single = false;

@@ -78,6 +78,7 @@ class ServerFileReader {
     const auto address =
         kv::Address::Parse(absl::StrCat(every ? "0.0.0.0" : "", value.text));
     if (!address.ok()) return Bad(value, address.status().message());
+    file_.http_is_hostless = every;
     absl::Status status =
         settings_->Set(FindSetting("http.host"), address->host, value.place);
     if (!status.ok()) return status;

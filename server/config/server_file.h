@@ -15,6 +15,7 @@ struct ServerFile {
   SelfSaid self;
   Said data;  // directory
   Said rpc;   // where it listens as well
+  bool http_is_hostless = false;
 };
 
 // `file` is what errors call it. All that the file says about settings goes to

@@ -95,12 +95,10 @@ struct Settings {
   uint32_t stop_timeout_ms = 10'000;
   uint32_t stop_delay_ms = 0;
   bool idle_when_removed = false;
-  bool allow_remote_admin = false;
-  bool trust_local = true;
   bool allow_die = true;
   bool forward_grpc = false;
   // tls:
-  std::string tls_mode = "off";  // off | allow | require
+  std::string tls_mode = "auto";  // or off, allow, require: ChooseSecurity()
   std::string tls_ca = "";
   std::string tls_certificate = "";
   std::string tls_key = "";
@@ -117,8 +115,6 @@ struct Settings {
   // http: port 0 takes that of the cluster file
   std::string http_host = "auto";
   uint32_t http_port = 0;
-  bool http_remote_writes = false;
-  bool http_trust_local = true;
   std::string http_name = "auto";  // or names, separated by commas
   // redis: port 0 takes that of the cluster file, or a default
   bool redis_enabled = false;
@@ -127,8 +123,6 @@ struct Settings {
   bool redis_sentinel = false;
   std::string redis_sentinel_host = "auto";
   std::string redis_sentinel_names = "mymaster";  // separated by commas
-  bool redis_remote_writes = false;
-  bool redis_trust_local = true;
   bool redis_allow_flush = false;
   bool redis_hold_popped = true;
   bool redis_exec_error_array = false;
@@ -144,6 +138,9 @@ struct Settings {
   uint32_t log_slow_request_ms = 250;  // 0: no request is slow
 
   MemoryLimits memory;
+  // Set by ChooseSecurity().
+  bool beyond_loopback = false;  // other hosts may reach a listener
+  bool open_metrics = false;     // even if tls_mode is require
 
   // `name` is what errors call the file: "name:line:column: ...". Unknown
   // names are refused with the nearest known one; values outside of their

@@ -17,7 +17,7 @@ constexpr uint64_t kTiB = uint64_t{1} << 40;
 constexpr std::array<absl::string_view, 5> kLogLevels = {
     "trace", "debug", "info", "warn", "error"};
 constexpr std::array<absl::string_view, 2> kLogFormats = {"text", "json"};
-constexpr std::array<absl::string_view, 3> kTlsModes = {"off", "allow",
+constexpr std::array<absl::string_view, 4> kTlsModes = {"auto", "off", "allow",
                                                         "require"};
 
 template <typename T>
@@ -206,27 +206,23 @@ std::vector<Setting> MakeTable() {
     {"server", "idle_when_removed", BoolSetting{&S::idle_when_removed},
      "A server that was removed from the cluster does not exit. It reports that it\n"
      "is alive and not ready, so that Kubernetes does not keep restarting it."},
-    {"server", "allow_remote_admin", BoolSetting{&S::allow_remote_admin},
-     "Accept admin calls without credentials from other hosts."},
-    {"server", "trust_local", BoolSetting{&S::trust_local},
-     "Callers on this host may make admin calls and HTTP writes without\n"
-     "credentials. Turn it off if a relay on this host forwards to the server's\n"
-     "port. http.trust_local does the same for HTTP only."},
     {"server", "allow_die", BoolSetting{&S::allow_die},
      "Accept the admin call that stops this server (kv739_die)."},
     {"server", "forward_grpc", BoolSetting{&S::forward_grpc},
      "Forward unary gRPC calls to the leader even if they do not set forward."},
 
     {"tls", "mode", ChoiceSetting{&S::tls_mode, kTlsModes},
-     "off: no TLS. allow: accept connections with and without TLS, for enabling\n"
-     "TLS in a running cluster one server at a time. require: accept only TLS\n"
-     "connections, and every caller needs a role."},
+     "auto: like require, but with open metrics; a server that is all on loopback\n"
+     "and has no TLS files is open. require: accept only TLS connections, and\n"
+     "every caller needs a role. allow: also accept plaintext, while you close a\n"
+     "running cluster. off: no TLS, and every caller may do everything."},
     {"tls", "ca", FileSetting{&S::tls_ca},
-     "CA certificates to trust, in PEM format. The files in this section are\n"
-     "reloaded within seconds of a change, and on SIGHUP."},
+     "CA certificates to trust, in PEM format. Default: cluster.pem, beside the\n"
+     "cluster file or in ~/.config/kv739 or /etc/kv739. The files in this section\n"
+     "are reloaded within seconds of a change, and on SIGHUP."},
     {"tls", "certificate", FileSetting{&S::tls_certificate},
      "This server's certificate, which must have the role node. Create it with\n"
-     "kv739 cert server."},
+     "kv739 cert server. A server with cluster.pem issues its own."},
     {"tls", "key", FileSetting{&S::tls_key},
      "The certificate's private key. Only its owner and group may have read\n"
      "permission."},
@@ -251,22 +247,17 @@ std::vector<Setting> MakeTable() {
      "while existing data is being encrypted."},
 
     {"metrics", "host", HostSetting{&S::metrics_host},
-     "Address to serve metrics on."},
+     "Address to serve metrics and the probes on."},
     {"metrics", "port", Number(&S::metrics_port, Unit::kNone, 0, 65'535),
      "Port to serve metrics on. 0: the port in the cluster file. If it has none,\n"
      "9090 for a host's first server, 9091 for the second, and so on."},
 
     {"http", "host", HostSetting{&S::http_host},
-     "Address to serve the HTTP API on, including on the metrics port. auto: the\n"
-     "addresses that the server listens on, and the loopback address."},
+     "Address to serve the HTTP API on. auto: the addresses that the server\n"
+     "listens on, and the loopback address."},
     {"http", "port", Number(&S::http_port, Unit::kNone, 0, 65'535),
      "Port to serve the HTTP API on. 0: the port in the cluster file. If it has\n"
      "none, 8080 for a host's first server, 8081 for the second, and so on."},
-    {"http", "remote_writes", BoolSetting{&S::http_remote_writes},
-     "Accept HTTP writes without credentials from other hosts."},
-    {"http", "trust_local", BoolSetting{&S::http_trust_local},
-     "Callers on this host may write and make admin calls over HTTP without\n"
-     "credentials. Turn it off if a proxy runs on this host."},
     {"http", "name", HostListSetting{&S::http_name},
      "Additional host names to accept in HTTP requests, such as a proxy's name.\n"
      "auto: only the cluster's server names, this host's names and IP addresses."},
@@ -290,11 +281,6 @@ std::vector<Setting> MakeTable() {
     {"redis", "sentinel_names", HostListSetting{&S::redis_sentinel_names},
      "The master names that the sentinel lists and announces. Some clients work\n"
      "only with a name in this list."},
-    {"redis", "remote_writes", BoolSetting{&S::redis_remote_writes},
-     "Accept writes without credentials from Redis clients on other hosts."},
-    {"redis", "trust_local", BoolSetting{&S::redis_trust_local},
-     "Redis clients on this host may write without credentials. Turn it off if a\n"
-     "proxy runs on this host."},
     {"redis", "allow_flush", BoolSetting{&S::redis_allow_flush},
      "Accept FLUSHALL, and FLUSHDB in database 0. They delete the keys of every\n"
      "program that uses the cluster."},

@@ -93,8 +93,7 @@ absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Create(
 
 RpcServer::RpcServer(RpcServerOptions options)
     : options_(std::move(options)),
-      dispatcher_(options_.access, options_.forwarder, options_.counts,
-                  options_.admin.trust) {}
+      dispatcher_(options_.access, options_.forwarder, options_.counts) {}
 
 absl::Status RpcServer::Listen() {
   absl::StatusOr<Listening> listening = ListenOn(options_.listen);

@@ -86,7 +86,6 @@ class BeastConnection final
   BeastConnection(Socket socket, ConnectionParts parts)
       : parts_(std::move(parts)),
         client_(server::RemoteHostOf(socket.fd())),
-        local_(server::LocalHostOf(socket.fd())),
         stream_(std::move(socket)) {}
 
   void Start(std::function<void(Connection*)> on_closed) override {
@@ -396,7 +395,6 @@ class BeastConnection final
     request_.accepts_gzip = accepts_gzip_;
     from_script_ = !request_.Header("x-requested-with").empty();
     request_.client = client_;
-    request_.local = local_;
     request_.response_memory = parts_.response_memory;
     request_.caller = stream_.principal();
     const absl::string_view authorization = request_.Header("authorization");
@@ -681,7 +679,6 @@ class BeastConnection final
 
   const ConnectionParts parts_;
   const std::string client_;
-  const std::string local_;
   Stream stream_;
   server::Poller::WatchId watch_ = 0;
   uint32_t events_ = EPOLLIN;           // that the poller reports

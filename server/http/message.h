@@ -27,7 +27,6 @@ struct Request {
   bool is_head = false;
   bool accepts_gzip = false;
   std::string client;  // its address, numeric and without a port
-  std::string local;   // the address of this machine that it connected to
   server::Caller caller;
   Headers headers;
   // For handlers that collect a large response in several steps. They release

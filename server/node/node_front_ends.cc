@@ -39,7 +39,6 @@ absl::Status NodeFrontEnds::Start() {
   if (absl::Status status = StartMetrics(); !status.ok()) return status;
   StartHttp();
   if (absl::Status status = StartRedis(); !status.ok()) return status;
-  if (IsReachableFromNetwork()) identity_->security()->SetReachable();
   TickMonitor();
   monitor_thread_.Start();
   return absl::OkStatus();
@@ -80,10 +79,6 @@ void NodeFrontEnds::MakeGateway() {
     options.security.mode =
         credentials_.access->mode() == TlsMode::kAllow ? "prefer" : "require";
   }
-  options.remote_writes = settings_.http_remote_writes;
-  options.trust = {settings_.trust_local && settings_.http_trust_local,
-                   settings_.allow_remote_admin};
-  options.addresses = identity_->http_addresses();
   if (settings_.http_name != "auto") {
     options.names = absl::StrSplit(settings_.http_name, ',');
   }
@@ -133,7 +128,7 @@ absl::Status NodeFrontEnds::StartMetrics() {
   parts.redis = redis_counts_;
   parts.syncs = storage_->syncs();
   parts.more_routes = [this](http::Server* server) {
-    gateway_->AddRoutes(server);
+    gateway_->AddProbes(server);
   };
   config_.probes->Close();
   auto metrics = MetricsServer::Start(
@@ -144,8 +139,7 @@ absl::Status NodeFrontEnds::StartMetrics() {
   return absl::OkStatus();
 }
 
-// The metrics' port carries the same, so a port that another program has is no
-// reason to keep away from the cluster.
+// A port that another program has is no reason to keep away from the cluster.
 void NodeFrontEnds::StartHttp() {
   http::Limits limits = identity_->MetricsAt("", 0).limits;
   limits.connections =
@@ -165,8 +159,7 @@ void NodeFrontEnds::StartHttp() {
   LogWarn(EventType::kServer, "cannot serve HTTP on ",
           absl::StrJoin(identity_->http_addresses().hosts(), ", "), " port ",
           port, ": ", status.message(),
-          "; until the next restart, HTTP is available only on metrics port ",
-          metrics_->port());
+          "; choose another port with http= in the cluster file, and restart");
 }
 
 absl::Status NodeFrontEnds::StartRedis() {
@@ -188,19 +181,7 @@ absl::Status NodeFrontEnds::StartRedis() {
         [this] { return replication_->TakeNotices(); }}});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
-  if (redis_ != nullptr && redis_->reachable())
-    identity_->security()->SetReachable();
   return absl::OkStatus();
-}
-
-bool NodeFrontEnds::IsReachableFromNetwork() const {
-  for (const std::string& listening : rpc_->listening()) {
-    const auto address = kv::Address::Parse(listening);
-    if (address.ok() && !IsLoopbackHost(address->host)) return true;
-  }
-  // trust_local is turned off where a relay brings callers from the network.
-  return identity_->http_addresses().ReachableFromNetwork() ||
-         !settings_.trust_local || !settings_.http_trust_local;
 }
 
 void NodeFrontEnds::LogListening() const {
@@ -227,8 +208,9 @@ void NodeFrontEnds::LogConsole() const {
   if (redis_ != nullptr) {
     LogInfo(EventType::kServer, "Redis clients: ", redis_->client_command());
   }
+  if (http_ == nullptr) return;
   Settings actual = settings_;
-  actual.http_port = http_ != nullptr ? http_->port() : metrics_->port();
+  actual.http_port = http_->port();
   LogInfo(EventType::kServer,
           "console: ", ConsoleUrlOf({self_.address}, actual));
 }

@@ -43,7 +43,6 @@ class NodeFrontEnds {
   void StartHttp();
   absl::Status StartRedis();
   void TickMonitor();
-  bool IsReachableFromNetwork() const;
   std::vector<PeerConnectionStats> PeerStats() const;
   // Where a client in this process reaches this server.
   std::string AddressFromHere() const;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "server/join/node_questions.h"
 #include "server/join/single_server.h"
 #include "server/log/logging.h"
@@ -38,15 +40,31 @@ absl::Status NodeIdentity::Start() {
 }
 
 absl::Status NodeIdentity::SetUpAccess() {
-  auto access =
-      MakeAccess(settings_.tls_mode,
-                 {settings_.tls_ca, settings_.tls_certificate,
-                  settings_.tls_key, settings_.tls_revoked},
-                 settings_.tls_kernel, [this] { return maps_.Get(); });
+  std::vector<std::string> hosts = {config_.membership.listen.host};
+  for (const absl::string_view name :
+       absl::StrSplit(absl::StrCat(settings_.http_name, ",",
+                                   settings_.redis_sentinel_host),
+                      ',')) {
+    const auto with_port = kv::Address::Parse(name);
+    if (name != "auto") {
+      hosts.emplace_back(with_port.ok() ? with_port->host : name);
+    }
+  }
+  auto access = MakeAccess(
+      settings_.tls_mode,
+      {settings_.tls_ca, settings_.tls_certificate, settings_.tls_key,
+       settings_.tls_revoked},
+      settings_.tls_kernel, [this] { return maps_.Get(); }, std::move(hosts));
   if (!access.ok()) return access.status();
   access_ = *std::move(access);
   credentials_ = Credentials(access_);
   security_ = std::make_unique<SecurityMonitor>(access_, config_.reload);
+  if (settings_.beyond_loopback) security_->SetReachable();
+  metrics_access_ =
+      !settings_.open_metrics
+          ? access_
+          : std::make_shared<Access>(TlsMode::kAllow, access_->tls(),
+                                     [this] { return maps_.Get(); });
   return absl::OkStatus();
 }
 
@@ -171,7 +189,7 @@ absl::Status NodeIdentity::OpenProbes(const kv::ServerLine& self) {
   const MetricsOptions metrics = MetricsAt(name, self.metrics_port);
   probes_->Open({{{HostToListenOn(metrics.host, name)}, metrics.port},
                  {http_addresses_.hosts(), HttpPort(self.http_port)}},
-                *access_);
+                *metrics_access_);
   return absl::OkStatus();
 }
 
@@ -182,7 +200,7 @@ void NodeIdentity::OpenProbesEarly(const kv::ServerLine& self) {
       settings_.http_host == "auto" ? metrics.host : settings_.http_host;
   probes_->Open(
       {{{metrics.host}, metrics.port}, {{http}, HttpPort(self.http_port)}},
-      *access_);
+      *metrics_access_);
 }
 
 // Those that the cluster file or the newest map names.
@@ -218,7 +236,7 @@ MetricsOptions NodeIdentity::MetricsAt(const std::string& server,
   options.server = server;
   options.limits.request_memory = settings_.memory.http_requests;
   options.limits.response_memory = settings_.memory.http_responses;
-  options.access = credentials_.access;
+  options.access = metrics_access_;
   options.port = settings_.metrics_port != 0
                      ? static_cast<uint16_t>(settings_.metrics_port)
                      : port;

@@ -73,6 +73,7 @@ class NodeIdentity {
   http_frontend::StartupProbes* const probes_;
   MapHolder maps_;
   std::shared_ptr<Access> access_ = std::make_shared<Access>();
+  std::shared_ptr<const Access> metrics_access_;
   Credentials credentials_;
   std::unique_ptr<SecurityMonitor> security_;
   Membership membership_;

@@ -98,7 +98,6 @@ absl::Status NodeReplication::Listen() {
 
 AdminService::Rules NodeReplication::MakeAdminRules() {
   AdminService::Rules rules;
-  rules.trust = {settings_.trust_local, settings_.allow_remote_admin};
   rules.allow_die = settings_.allow_die;
   rules.stop = [this] {
     LogInfo(EventType::kServer, "shutdown requested");
@@ -118,11 +117,6 @@ AdminService::Rules NodeReplication::MakeAdminRules() {
   };
   rules.directory.responds = [this](raft::NodeId id) {
     return host_->neighbors().IsThere(id) && !host_->pulse().Misses(id);
-  };
-  rules.is_server_host = [this](absl::string_view host) {
-    return absl::c_any_of(
-        host_->neighbors().Hosts(),
-        [host](const auto& server) { return server.second == host; });
   };
   rules.directory.propose = [this](const kv::DirectoryChange& change,
                                    DirectoryDone done) {

@@ -128,19 +128,6 @@ HttpAddresses::HttpAddresses(const std::string& setting,
   hosts_.erase(std::unique(hosts_.begin(), hosts_.end()), hosts_.end());
 }
 
-bool HttpAddresses::Contains(absl::string_view local) const {
-  return IsLoopbackHost(local) ||
-         std::any_of(
-             hosts_.begin(), hosts_.end(), [local](const std::string& host) {
-               return host == local || host == "::" ||
-                      (host == "0.0.0.0" && !absl::StrContains(local, ':'));
-             });
-}
-
-bool HttpAddresses::ReachableFromNetwork() const {
-  return !std::all_of(hosts_.begin(), hosts_.end(), IsLoopbackHost);
-}
-
 bool IsLoopbackHost(absl::string_view host) {
   return absl::StartsWith(host, "127.") || host == "::1";
 }

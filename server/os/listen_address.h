@@ -35,7 +35,7 @@ absl::StatusOr<Listening> ListenOn(absl::string_view host_port);
 std::string HostToListenOn(const std::string& host,
                            const std::string& host_port);
 
-// The addresses at which a server gives out keys over HTTP, on any port.
+// The addresses at which a server gives out keys over HTTP or Redis.
 class HttpAddresses {
  public:
   HttpAddresses() = default;  // all
@@ -48,9 +48,6 @@ class HttpAddresses {
 
   // To listen on.
   const std::vector<std::string>& hosts() const { return hosts_; }
-  // Whether a connection to this numeric address of the machine is served.
-  bool Contains(absl::string_view local) const;
-  bool ReachableFromNetwork() const;
 
  private:
   std::vector<std::string> hosts_ = {"::"};

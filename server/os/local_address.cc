@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <cstring>
 #include <memory>
@@ -89,6 +90,23 @@ std::string NumericHost(sockaddr_storage address) {
                        NI_NUMERICHOST) == 0
              ? host
              : "";
+}
+
+std::vector<std::string> NamesAndAddressesOfThisHost() {
+  char name[NI_MAXHOST] = {};
+  ::gethostname(name, sizeof name - 1);
+  std::vector<std::string> all = {name, "localhost"};
+  ifaddrs* listed = nullptr;
+  if (::getifaddrs(&listed) != 0) return all;
+  for (const ifaddrs* i = listed; i != nullptr; i = i->ifa_next) {
+    if (i->ifa_addr != nullptr &&
+        ::getnameinfo(i->ifa_addr, sizeof(sockaddr_storage), name, sizeof name,
+                      nullptr, 0, NI_NUMERICHOST) == 0) {
+      all.emplace_back(name);
+    }
+  }
+  ::freeifaddrs(listed);
+  return all;
 }
 
 std::string LocalHostOf(int fd) {

@@ -5,12 +5,16 @@
 #include <sys/socket.h>
 
 #include <string>
+#include <vector>
 
 namespace kv739::server {
 
 // True for localhost, 127.x.x.x and ::1, and for names and addresses that
 // belong to an interface of this host. Asks the resolver and may block.
 bool IsLocalHost(const std::string& host);
+
+// The host name, "localhost", and the addresses of the interfaces.
+std::vector<std::string> NamesAndAddressesOfThisHost();
 
 // 127.x.x.x and ::1
 bool IsLoopback(const sockaddr* address);

@@ -56,11 +56,9 @@ Sender Dispatcher::OriginalSender(const Sender& server,
 
 std::optional<kv::Result> Dispatcher::Authorize(
     const Sender& sender, const kv::Request& request) const {
-  if (sender.free && !IsAdminRequest(request)) return std::nullopt;
+  if (sender.free) return std::nullopt;
   const absl::Status may =
-      sender.free
-          ? trust_.CheckAdmin(sender.on_this_host, sender.requester.from)
-      : sender.known.ok()
+      sender.known.ok()
           ? CheckRoles(*sender.requester.caller, request,
                        sender.forwarded || sender.front_end == FrontEnd::kRedis)
           : sender.known;

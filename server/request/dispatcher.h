@@ -20,7 +20,6 @@
 #include "absl/time/time.h"
 #include "kv/request/request.h"
 #include "server/auth/access.h"
-#include "server/auth/host_trust.h"
 #include "server/base/operation.h"
 #include "server/request/call_forwarder.h"
 #include "server/request/request_counts.h"
@@ -35,14 +34,12 @@ struct Sender {
   std::string route;  // if set, names the request in the audit log
 
   absl::Status known = absl::UnauthenticatedError("not authenticated");
-  bool free = false;  // has no credentials, and needs none for keys
+  bool free = false;  // has no credentials, and needs none
   kv::SessionCaller in_sessions;
 
   bool forwarded = false;  // another server's front end has made the request
   bool is_server = false;  // this server, on nobody's behalf; also set `free`
   bool watches = false;    // set by watch_opener.h
-  // Set by the front ends that accept backup and restore requests.
-  bool on_this_host = false;
 };
 
 class Dispatcher {
@@ -62,12 +59,10 @@ class Dispatcher {
   // Without a `forwarder`, which must outlive it, Execute() must not be called.
   explicit Dispatcher(
       std::shared_ptr<const Access> access, CallForwarder* forwarder = nullptr,
-      std::shared_ptr<RequestCounts> counts = std::make_shared<RequestCounts>(),
-      HostTrust trust = {})
+      std::shared_ptr<RequestCounts> counts = std::make_shared<RequestCounts>())
       : access_(std::move(access)),
         forwarder_(forwarder),
-        counts_(std::move(counts)),
-        trust_(trust) {}
+        counts_(std::move(counts)) {}
 
   // Before the first Submit().
   void Start(SubmitLocally submit);
@@ -113,7 +108,6 @@ class Dispatcher {
   const std::shared_ptr<const Access> access_;
   CallForwarder* const forwarder_;
   const std::shared_ptr<RequestCounts> counts_;
-  const HostTrust trust_;
   SubmitLocally submit_;
 };
 

@@ -28,8 +28,8 @@ DirectoryDone FinishWith(std::shared_ptr<Call> call) {
 }
 
 template <typename Call>
-void AdminService::Change(Call* call, HttpRoute route, MemberPlan plan) {
-  if (RefusesChange(call, route)) return;
+void AdminService::Change(Call* call, MemberPlan plan) {
+  if (RefusesChange(call)) return;
   ChangeMembers(loop_->handler(), rules_.directory, std::move(plan),
                 FinishWith(call->shared_from_this()));
 }

@@ -78,8 +78,7 @@ void SubmitBackupRequest(AnyUnaryCall* call, raft::GroupId group,
   const grpc::ServerContext& context = call->context();
   Sender sender{.front_end = FrontEnd::kGrpc,
                 .requester = {loop->callers()->Of(context).value_or(nullptr),
-                              loop->callers()->From(context)},
-                .on_this_host = IsPeerOfThisHost(context.peer())};
+                              loop->callers()->From(context)}};
   loop->dispatcher()->Authenticate(&sender);
   const auto sink = std::make_shared<BackupCallSink>(call->shared_from_this(),
                                                      group, std::move(encode));

@@ -71,8 +71,7 @@ class Checks {
 }  // namespace
 
 void AdminService::Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call) {
-  if (Refuses(call, HttpRoute::kYes, rules_.check != nullptr,
-              "consistency checks")) {
+  if (Refuses(call, rules_.check != nullptr, "consistency checks")) {
     return;
   }
   auto run = [this](std::shared_ptr<Checks::Call> running,

@@ -68,7 +68,7 @@ NamespacePlan PlanNamespaceChange(const kv::ClusterMap& map,
 
 void AdminService::AddNamespace(
     UnaryCall<v1::AddNamespaceRequest, v1::AddNamespaceResponse>* call) {
-  Change(call, HttpRoute::kYes,
+  Change(call,
          [given = call->request().settings()](const kv::ClusterMap& /*map*/) {
            return PlanNamespaceAddition(given);
          });
@@ -76,15 +76,14 @@ void AdminService::AddNamespace(
 
 void AdminService::ChangeNamespace(
     UnaryCall<v1::ChangeNamespaceRequest, v1::ChangeNamespaceResponse>* call) {
-  Change(call, HttpRoute::kYes,
-         [request = call->request()](const kv::ClusterMap& map) {
-           return PlanNamespaceChange(map, request);
-         });
+  Change(call, [request = call->request()](const kv::ClusterMap& map) {
+    return PlanNamespaceChange(map, request);
+  });
 }
 
 void AdminService::RemoveNamespace(
     UnaryCall<v1::RemoveNamespaceRequest, v1::RemoveNamespaceResponse>* call) {
-  Change(call, HttpRoute::kYes,
+  Change(call,
          [name = call->request().name()](
              const kv::ClusterMap& map) -> NamespacePlan {
            absl::Status exists = CheckNamespaceExists(map, name);

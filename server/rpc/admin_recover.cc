@@ -14,7 +14,7 @@ void AdminService::Recover(
   std::string* const logged = call->request().mutable_step();
   const std::string step =
       std::exchange(*logged, kv::DescribeRecoveryRequest(*logged));
-  if (Refuses(call, HttpRoute::kNo, rules_.recover != nullptr,
+  if (Refuses(call, rules_.recover != nullptr,
               "recovery from a lost majority")) {
     return;
   }

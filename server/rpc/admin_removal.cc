@@ -163,7 +163,7 @@ absl::StatusOr<RemovalSteps> PlanRequestedSize(
 
 void AdminService::RemoveServer(
     UnaryCall<v1::RemoveServerRequest, v1::RemoveServerResponse>* call) {
-  Change(call, HttpRoute::kNo,
+  Change(call,
          [server = call->request().server(), parts = rules_.directory](
              const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
            return PlanRemoval(map, server, parts.is_there,

@@ -11,7 +11,6 @@
 #include "server/membership/forced_cancel.h"
 #include "server/membership/group_changes.h"
 #include "server/membership/zone_spread.h"
-#include "server/os/local_address.h"
 #include "server/rpc/admin_answer.h"
 
 namespace kv739::server {
@@ -33,10 +32,6 @@ std::string HostOfPeer(absl::string_view peer) {
   return absl::StrReplaceAll(
       peer.substr(0, peer.rfind(':')),
       {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}, {"%25", "%"}});
-}
-
-bool IsPeerOfThisHost(absl::string_view peer) {
-  return absl::StartsWith(peer, "unix:") || IsLocalAddress(HostOfPeer(peer));
 }
 
 absl::StatusOr<kv::SupervisorRequest> ToSupervisorRequest(
@@ -97,31 +92,10 @@ void AdminService::Release() {
   for (const auto& pool : pools_) pool->Release();
 }
 
-grpc::Status AdminService::Permitted(const grpc::ServerContext& context,
-                                     HttpRoute route) const {
-  // An operator by his certificate, which was looked at before this.
-  const absl::StatusOr<Caller> caller = loop_->callers()->Of(context);
-  if (caller.ok() && *caller != nullptr) return grpc::Status::OK;
-  const std::string peer = context.peer();
-  // That server has checked where its caller is. Anyone on its host who
-  // imitates it gains nothing that its HTTP port does not offer.
-  const bool forwarded =
-      route == HttpRoute::kYes &&
-      context.client_metadata().count(kRequesterMetadata) > 0 &&
-      rules_.is_server_host && rules_.is_server_host(HostOfPeer(peer));
-  return ToGrpcStatus(
-      rules_.trust.CheckAdmin(forwarded || IsPeerOfThisHost(peer), peer));
-}
-
 void AdminService::Die(UnaryCall<v1::DieRequest, v1::DieResponse>* call) {
-  grpc::Status permitted = Permitted(call->context());
-  if (permitted.ok() && !rules_.allow_die) {
-    permitted = grpc::Status(grpc::StatusCode::PERMISSION_DENIED,
-                             "disabled by the setting allow_die");
-  }
-  if (!permitted.ok()) {
-    call->Finish(permitted);
-    return;
+  if (!rules_.allow_die) {
+    return call->Finish(grpc::Status(grpc::StatusCode::PERMISSION_DENIED,
+                                     "disabled by the setting allow_die"));
   }
   if (!call->request().clean()) {
     call->Note(absl::OkStatus());  // Finish() is not reached
@@ -164,10 +138,10 @@ void AdminService::TransferLeader(
       });
 }
 
-bool AdminService::Refuses(AnyUnaryCall* call, HttpRoute route, bool supported,
-                           absl::string_view feature) const {
-  grpc::Status may = Permitted(call->context(), route);
-  if (may.ok() && call->overloaded()) {
+bool AdminService::Refuses(AnyUnaryCall* call, bool supported,
+                           absl::string_view feature) {
+  grpc::Status may;
+  if (call->overloaded()) {
     may = grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
                        "too many calls are in progress");
   }
@@ -179,14 +153,14 @@ bool AdminService::Refuses(AnyUnaryCall* call, HttpRoute route, bool supported,
   return !may.ok();
 }
 
-bool AdminService::RefusesChange(AnyUnaryCall* call, HttpRoute route) const {
-  return Refuses(call, route, rules_.directory.propose != nullptr,
+bool AdminService::RefusesChange(AnyUnaryCall* call) const {
+  return Refuses(call, rules_.directory.propose != nullptr,
                  "cluster metadata changes");
 }
 
 void AdminService::SetMembers(
     UnaryCall<v1::SetMembersRequest, v1::SetMembersResponse>* call) {
-  Change(call, HttpRoute::kNo,
+  Change(call,
          [request = call->request(), is_there = rules_.directory.is_there](
              const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
            return PlanMembers(
@@ -200,7 +174,7 @@ void AdminService::SetMembers(
 void AdminService::MoveSlots(
     UnaryCall<v1::MoveSlotsRequest, v1::MoveSlotsResponse>* call) {
   Change(
-      call, HttpRoute::kNo,
+      call,
       [call = call->shared_from_this(), is_there = rules_.directory.is_there](
           const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
         const v1::MoveSlotsRequest& request = call->request();
@@ -219,7 +193,7 @@ void AdminService::CancelMove(
     ForceCancel(call);
     return;
   }
-  Change(call, HttpRoute::kYes,
+  Change(call,
          [move = call->request().move()](
              const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
            return kv::CancelMove{move};
@@ -242,7 +216,7 @@ void AdminService::AddGroup(
     UnaryCall<v1::AddGroupRequest, v1::AddGroupResponse>* call) {
   // The response belongs to the call, and nobody else has it before the end.
   Change(
-      call, HttpRoute::kNo,
+      call,
       [call = call->shared_from_this(), is_there = rules_.directory.is_there](
           const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
         const auto& servers = call->request().servers();
@@ -257,7 +231,7 @@ void AdminService::AddGroup(
 
 void AdminService::RemoveGroup(
     UnaryCall<v1::RemoveGroupRequest, v1::RemoveGroupResponse>* call) {
-  Change(call, HttpRoute::kNo,
+  Change(call,
          [request = call->request(), is_there = rules_.directory.is_there](
              const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
            return PlanDrain(map, raft::GroupId(request.group()), request.undo(),
@@ -267,7 +241,7 @@ void AdminService::RemoveGroup(
 
 void AdminService::SetBalancing(
     UnaryCall<v1::SetBalancingRequest, v1::SetBalancingResponse>* call) {
-  Change(call, HttpRoute::kYes,
+  Change(call,
          [paused = call->request().paused()](
              const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
            return kv::SetBalancing{paused ? kv::Balancing::kPaused
@@ -277,7 +251,7 @@ void AdminService::SetBalancing(
 
 void AdminService::SetLeaderZone(
     UnaryCall<v1::SetLeaderZoneRequest, v1::SetLeaderZoneResponse>* call) {
-  Change(call, HttpRoute::kNo,
+  Change(call,
          [zone = call->request().zone()](
              const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
            return PlanLeaderZone(map, zone);
@@ -286,8 +260,7 @@ void AdminService::SetLeaderZone(
 
 void AdminService::Compact(
     UnaryCall<v1::CompactRequest, v1::CompactResponse>* call) {
-  if (Refuses(call, HttpRoute::kNo, rules_.compact != nullptr,
-              "compaction on request")) {
+  if (Refuses(call, rules_.compact != nullptr, "compaction on request")) {
     return;
   }
   rules_.compact(

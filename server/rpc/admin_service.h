@@ -12,7 +12,6 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "kv739/v1/admin.grpc.pb.h"
-#include "server/auth/host_trust.h"
 #include "server/os/space_reclaimer.h"
 #include "server/replica/audit/audit.h"
 #include "server/rpc/propose_change.h"
@@ -22,10 +21,6 @@
 
 namespace kv739::server {
 
-// Whether gRPC's name of a peer ("ipv4:127.0.0.1:4711") is an address of this
-// host or a Unix socket. A host that calls itself by any of its addresses comes
-// from that address, and the kernel lets nobody else come from one.
-bool IsPeerOfThisHost(absl::string_view peer);
 // "10.0.0.1" of gRPC's "ipv4:10.0.0.1:4711"; empty for other kinds of peer.
 std::string HostOfPeer(absl::string_view peer);
 
@@ -36,9 +31,6 @@ absl::StatusOr<kv::SupervisorRequest> ToSupervisorRequest(
 class AdminService {
  public:
   struct Rules {
-    HostTrust trust;
-    // Whether a connected server of the cluster has this numeric address.
-    std::function<bool(absl::string_view host)> is_server_host;
     bool allow_die = true;
     // Die with clean = true, once the answer has left. Must not wait: it runs
     // in the loop thread.
@@ -75,26 +67,18 @@ class AdminService {
   template <typename Request, typename Response>
   using Method = void (AdminService::*)(UnaryCall<Request, Response>*);
 
-  // Whether a call has an HTTP route, so that the server that got the request
-  // may have forwarded it to this one.
-  enum class HttpRoute : uint8_t { kNo, kYes };
-
   template <typename Request, typename Response>
   void AddMethod(absl::string_view name, Method<Request, Response> method);
-  // OK, or why this caller may not.
-  grpc::Status Permitted(const grpc::ServerContext& context,
-                         HttpRoute route = HttpRoute::kNo) const;
-  // Ends the call, and returns true, if the caller may not make it, if too many
-  // calls are in progress, or if this server does not support `feature`.
-  bool Refuses(AnyUnaryCall* call, HttpRoute route = HttpRoute::kNo,
-               bool supported = true, absl::string_view feature = "") const;
+  // Ends the call, and returns true, if too many calls are in progress, or if
+  // this server does not support `feature`.
+  static bool Refuses(AnyUnaryCall* call, bool supported = true,
+                      absl::string_view feature = "");
   // The same for a change of the cluster metadata.
-  bool RefusesChange(AnyUnaryCall* call,
-                     HttpRoute route = HttpRoute::kNo) const;
+  bool RefusesChange(AnyUnaryCall* call) const;
   // Unless RefusesChange(), proposes the plan's change and ends the call with
   // the outcome. Defined in admin_answer.h.
   template <typename Call>
-  void Change(Call* call, HttpRoute route, MemberPlan plan);
+  void Change(Call* call, MemberPlan plan);
   void Die(UnaryCall<v1::DieRequest, v1::DieResponse>* call);
   void TransferLeader(
       UnaryCall<v1::TransferLeaderRequest, v1::TransferLeaderResponse>* call);

@@ -27,7 +27,13 @@ absl::StatusOr<kv::AccessToken> TokenOf(const v1::Token& in) {
 
 void AdminService::SetToken(
     UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call) {
-  Change(call, HttpRoute::kNo,
+  if (loop_->dispatcher()->access().tls() == nullptr) {
+    return call->Finish(grpc::Status(
+        grpc::StatusCode::FAILED_PRECONDITION,
+        "this cluster is open, so a token would restrict nobody; close it "
+        "with `kv739 cert cluster` first"));
+  }
+  Change(call,
          [requested = call->request().token()](
              const kv::ClusterMap&) -> absl::StatusOr<kv::DirectoryChange> {
            const absl::StatusOr<kv::AccessToken> token = TokenOf(requested);
@@ -38,7 +44,7 @@ void AdminService::SetToken(
 
 void AdminService::RemoveToken(
     UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call) {
-  Change(call, HttpRoute::kNo,
+  Change(call,
          [name = call->request().name()](
              const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
            const bool there = std::any_of(map.tokens.begin(), map.tokens.end(),
@@ -53,11 +59,6 @@ void AdminService::RemoveToken(
 
 void AdminService::ListTokens(
     UnaryCall<v1::ListTokensRequest, v1::ListTokensResponse>* call) {
-  const grpc::Status permitted = Permitted(call->context());
-  if (!permitted.ok()) {
-    call->Finish(permitted);
-    return;
-  }
   for (const kv::AccessToken& token : loop_->handler()->map()->tokens) {
     v1::Token* const out = call->response().add_tokens();
     out->set_name(token.name);

@@ -6,7 +6,6 @@
 namespace kv739::server {
 
 absl::StatusOr<Caller> Callers::Of(const grpc::ServerContextBase& context) {
-  if (access_->tls() == nullptr) return Caller();
   const auto requester = PassedOn(context);
   if (!requester) return Sender(context);
   if (!requester->ok()) return requester->status();
@@ -36,6 +35,7 @@ absl::StatusOr<Caller> Callers::Sender(const grpc::ServerContextBase& context) {
     return access_->OfHeader(absl::string_view(authorization->second.data(),
                                                authorization->second.size()));
   }
+  if (access_->tls() == nullptr) return Caller();
   return certificates_.Of(context, access_->tls().get());
 }
 
@@ -46,9 +46,7 @@ void Callers::CloseIfStale(const grpc::ServerContextBase& context,
 
 absl::Status Callers::Check(const grpc::ServerContextBase& context,
                             CallerMust what) {
-  if (what == CallerMust::kNothing || access_->tls() == nullptr) {
-    return absl::OkStatus();
-  }
+  if (what == CallerMust::kNothing) return absl::OkStatus();
   const absl::StatusOr<Caller> caller = Of(context);
   if (!caller.ok()) return caller.status();
   switch (what) {

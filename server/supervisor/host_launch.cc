@@ -183,6 +183,7 @@ absl::StatusOr<SupervisorConfig> HostSupervisor(
       server.command.insert(server.command.end(),
                             {"--settings", line.settings});
     }
+    if (line.insecure) server.command.emplace_back("--insecure");
     // Each server has its own port.
     if (!line.bind.empty() && !kv::Address::Parse(line.bind).ok()) {
       server.command.insert(server.command.end(), {"--bind", line.bind});

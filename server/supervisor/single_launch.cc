@@ -54,6 +54,7 @@ SupervisedServer MakeAddedServer(const kv::Address& address,
   if (found.settings.redis_enabled || found.settings.redis_port != 0) {
     server.command.emplace_back("--redis");
   }
+  if (line.insecure) server.command.emplace_back("--insecure");
   // Each server has its own port.
   const std::string& bind = found.settings.bind;
   if (bind != kBindByName && !kv::Address::Parse(bind).ok()) {

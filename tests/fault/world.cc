@@ -25,8 +25,8 @@ constexpr char kSettings[] = R"(storage:
 snapshot:
   entries: 2000
   trailing_entries: 500
-server:
-  allow_remote_admin: true
+tls:
+  mode: off
 )";
 
 }  // namespace

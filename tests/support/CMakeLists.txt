@@ -13,8 +13,7 @@ target_link_libraries(kv739_test_process PUBLIC absl::cleanup absl::status absl:
   absl::strings absl::time)
 
 # Made in the process, for tests that do not start the kv739 command.
-kv739_library(kv739_test_certificates security/certificates.cc security/pki.cc
-  ${PROJECT_SOURCE_DIR}/client/command/security/certificates.cc)
+kv739_library(kv739_test_certificates security/certificates.cc security/pki.cc)
 kv739_unity(kv739_test_certificates MERGE ALL)
 kv739_seldom(kv739_test_certificates ONCE)
 target_link_libraries(kv739_test_certificates PUBLIC kv739_test_process kv739_common OpenSSL::Crypto)

@@ -112,8 +112,9 @@ std::string Context::ExpiryWarning() const {
       absl::FromUnixSeconds(own.expires_unix) - absl::Now() >=
           kWarnBeforeExpiry)
     return "";
-  return absl::StrCat(tls_->files().certificate, ": ", own.expiry,
-                      "; renew it");
+  const TlsFiles& files = tls_->files();
+  return absl::StrCat(files.certificate.empty() ? files.ca : files.certificate,
+                      ": ", own.expiry, "; renew it");
 }
 
 std::string Context::ConnectionRejection() {

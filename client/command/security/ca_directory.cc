@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/cluster/cluster_pem.h"
 #include "kv/text/text.h"
 
 namespace kv739::command {
@@ -30,13 +31,6 @@ absl::Status AboutFile(const std::string& path, const absl::Status& status) {
                       absl::StrCat(path, ": ", status.message()));
 }
 
-// Each CA has a name of its own: some programs choose among CAs by name only.
-absl::StatusOr<KeyPair> MakeNamedCa(int days) {
-  return MakeCa(absl::StrCat("kv739 CA ", absl::Hex(std::random_device()(),
-                                                    absl::kZeroPad8)),
-                days);
-}
-
 absl::Status CheckAbsent(const std::string& stem, absl::string_view advice) {
   for (const char* suffix : {".crt", ".key"}) {
     if (!FileExists(stem + suffix)) continue;
@@ -47,23 +41,48 @@ absl::Status CheckAbsent(const std::string& stem, absl::string_view advice) {
 }
 
 // The key first: a certificate without its key is of no use.
-absl::Status WriteKeyPair(const std::string& stem, const KeyPair& pair) {
+absl::Status WriteKeyPair(const std::string& stem, const pki::KeyPair& pair) {
   absl::Status status = WritePemFile(stem + ".key", pair.key, kKeyMode);
   if (!status.ok()) return status;
   return WritePemFile(stem + ".crt", pair.certificate, kPublicMode);
 }
 
-bool HasExpired(const CertificateInfo& certificate) {
+bool HasExpired(const pki::CertificateInfo& certificate) {
   return certificate.expires_unix <= time(nullptr);
 }
 
 }  // namespace
 
+absl::StatusOr<pki::KeyPair> MakeNamedCa(int days) {
+  return pki::MakeCa(absl::StrCat("kv739 CA ", absl::Hex(std::random_device()(),
+                                                         absl::kZeroPad8)),
+                     days);
+}
+
+CaDirectory::CaDirectory(const std::string& directory, const kv::GetEnv& env)
+    : CaDirectory(directory) {
+  if (FileExists(key_path())) return;
+  if (FileExists(PathOf(kv::kClusterPem))) {
+    cluster_pem_ = PathOf(kv::kClusterPem);
+  } else if (directory == "." && !FileExists(certificate_path())) {
+    const std::string file = kv::FindCluster("", env).value_or("");
+    cluster_pem_ = kv::FindClusterPem(file, env).value_or(kv::FoundPem()).path;
+  }
+}
+
+std::string CaDirectory::certificate_path() const {
+  return cluster_pem_.empty() ? PathOf("ca.crt") : cluster_pem_;
+}
+
+std::string CaDirectory::key_path() const {
+  return cluster_pem_.empty() ? PathOf("ca.key") : cluster_pem_;
+}
+
 std::string CaDirectory::PathOf(const std::string& name) const {
   return directory_ == "." ? name : absl::StrCat(directory_, "/", name);
 }
 
-absl::StatusOr<KeyPair> CaDirectory::ReadCa() const {
+absl::StatusOr<pki::KeyPair> CaDirectory::ReadCa() const {
   absl::StatusOr<std::string> certificate = ReadPemFile(certificate_path());
   absl::StatusOr<std::string> key = ReadPemFile(key_path());
   for (const absl::Status& status : {certificate.status(), key.status()}) {
@@ -74,13 +93,13 @@ absl::StatusOr<KeyPair> CaDirectory::ReadCa() const {
                      "; name the CA's directory with --dir. If there is none "
                      "yet, `kv739 cert ca` makes a CA"));
   }
-  return KeyPair{*std::move(certificate), *std::move(key)};
+  return pki::KeyPair{*std::move(certificate), *std::move(key)};
 }
 
-absl::StatusOr<KeyPair> CaDirectory::ReadValidCa() const {
-  absl::StatusOr<KeyPair> ca = ReadCa();
+absl::StatusOr<pki::KeyPair> CaDirectory::ReadValidCa() const {
+  absl::StatusOr<pki::KeyPair> ca = ReadCa();
   if (!ca.ok()) return ca;
-  const auto chain = SigningChain(*ca);
+  const auto chain = pki::SigningChain(*ca);
   if (!chain.ok()) return AboutFile(key_path(), chain.status());
   const auto expired = std::find_if(chain->begin(), chain->end(), HasExpired);
   if (expired == chain->end()) return ca;
@@ -97,17 +116,17 @@ absl::Status CaDirectory::Create(int days) {
     return absl::AlreadyExistsError(
         absl::StrCat(list_path(), " already exists; use an empty directory"));
   }
-  const absl::StatusOr<KeyPair> ca = MakeNamedCa(days);
+  const absl::StatusOr<pki::KeyPair> ca = MakeNamedCa(days);
   if (!ca.ok()) return ca.status();
   // Empty, so that servers can be configured with it from the start.
-  const absl::StatusOr<std::string> list = Revoke(*ca, "", "");
+  const absl::StatusOr<std::string> list = pki::Revoke(*ca, "", "");
   if (!list.ok()) return list.status();
   status = WriteKeyPair(PathOf("ca"), *ca);
   return status.ok() ? WritePemFile(list_path(), *list, kPublicMode) : status;
 }
 
 absl::Status CaDirectory::Rotate(int days) {
-  const absl::StatusOr<KeyPair> old = ReadCa();
+  const absl::StatusOr<pki::KeyPair> old = ReadCa();
   if (!old.ok()) return old.status();
   if (FileExists(PathOf(kOldKeyName))) {
     return absl::FailedPreconditionError(
@@ -116,9 +135,9 @@ absl::Status CaDirectory::Rotate(int days) {
   }
   absl::StatusOr<std::string> lists = ReadOptionalPemFile(list_path());
   if (!lists.ok()) return lists.status();
-  const absl::StatusOr<KeyPair> ca = MakeNamedCa(days);
+  const absl::StatusOr<pki::KeyPair> ca = MakeNamedCa(days);
   if (!ca.ok()) return ca.status();
-  lists = Revoke(*ca, *lists, "");
+  lists = pki::Revoke(*ca, *lists, "");
   if (!lists.ok()) return AboutFile(list_path(), lists.status());
   absl::Status status = WritePemFile(PathOf(kOldKeyName), old->key, 0600);
   if (status.ok()) {
@@ -131,17 +150,17 @@ absl::Status CaDirectory::Rotate(int days) {
 }
 
 absl::Status CaDirectory::RetireOld() {
-  const absl::StatusOr<KeyPair> ca = ReadValidCa();
+  const absl::StatusOr<pki::KeyPair> ca = ReadValidCa();
   if (!ca.ok()) return ca.status();
-  const auto chain = SigningChain(*ca);
+  const auto chain = pki::SigningChain(*ca);
   if (!chain.ok()) return chain.status();
   std::string kept;
-  for (const CertificateInfo& one : *chain) kept += one.pem;
+  for (const pki::CertificateInfo& one : *chain) kept += one.pem;
   std::vector<std::string> dependent;
   for (const std::string& path : CertificateFiles()) {
     const std::string pem = ReadPemFile(path).value_or("");
-    if (CheckRenewable(pem, *ca).ok() && IssuersOf(pem, kept).empty() &&
-        !HasExpired(ParseCertificates(pem).front())) {
+    if (CheckRenewable(pem, *ca).ok() && pki::IssuersOf(pem, kept).empty() &&
+        !HasExpired(pki::ParseCertificates(pem).front())) {
       dependent.push_back(path);
     }
   }
@@ -153,8 +172,8 @@ absl::Status CaDirectory::RetireOld() {
   }
   absl::StatusOr<std::string> lists = ReadOptionalPemFile(list_path());
   if (!lists.ok()) return lists.status();
-  lists = ListsSignedBy(kept, *lists);
-  if (lists.ok()) lists = Revoke(*ca, *lists, "");
+  lists = pki::ListsSignedBy(kept, *lists);
+  if (lists.ok()) lists = pki::Revoke(*ca, *lists, "");
   if (!lists.ok()) return AboutFile(list_path(), lists.status());
   // The CA goes before its list, or its revoked certificates would be valid.
   absl::Status status = WritePemFile(certificate_path(), kept, kPublicMode);
@@ -166,18 +185,20 @@ absl::Status CaDirectory::RetireOld() {
   return status;
 }
 
-absl::StatusOr<std::string> CaDirectory::Issue(const CertificateWish& wish) {
-  const absl::StatusOr<KeyPair> ca = ReadValidCa();
+absl::StatusOr<std::string> CaDirectory::Issue(
+    const pki::CertificateWish& wish) {
+  const absl::StatusOr<pki::KeyPair> ca = ReadValidCa();
   if (!ca.ok()) return ca.status();
-  const absl::StatusOr<KeyPair> pair = MakeCertificate(*ca, wish);
+  const absl::StatusOr<pki::KeyPair> pair = pki::MakeCertificate(*ca, wish);
   if (!pair.ok()) return pair.status();
   if (wish.name.find('/') != std::string::npos || wish.name == "ca" ||
       wish.name + ".key" == kOldKeyName) {
     return absl::InvalidArgumentError(absl::StrCat(
         "\"", Escape(wish.name), "\" cannot name a certificate's files"));
   }
-  const std::string stem = PathOf(
-      wish.name.size() <= kMaxStemBytes ? wish.name : CommonNameOf(wish.name));
+  const std::string stem =
+      PathOf(wish.name.size() <= kMaxStemBytes ? wish.name
+                                               : pki::CommonNameOf(wish.name));
   absl::Status status = CheckAbsent(
       stem, absl::StrCat("`kv739 cert renew ", stem,
                          ".crt` extends it. For a new key, other names or "
@@ -201,12 +222,12 @@ std::vector<std::string> CaDirectory::CertificateFiles() const {
   return paths;
 }
 
-absl::StatusOr<std::vector<CertificateInfo>> CaDirectory::Generations(
-    const CertificateInfo& certificate) const {
+absl::StatusOr<std::vector<pki::CertificateInfo>> CaDirectory::Generations(
+    const pki::CertificateInfo& certificate) const {
   const auto renewed = ReadOptionalPemFile(PathOf(kRenewedName));
   if (!renewed.ok()) return renewed.status();
-  std::vector<CertificateInfo> all = ParseCertificates(*renewed);
-  std::erase_if(all, [&](const CertificateInfo& one) {
+  std::vector<pki::CertificateInfo> all = pki::ParseCertificates(*renewed);
+  std::erase_if(all, [&](const pki::CertificateInfo& one) {
     return one.public_key != certificate.public_key ||
            one.pem == certificate.pem;
   });
@@ -215,25 +236,27 @@ absl::StatusOr<std::vector<CertificateInfo>> CaDirectory::Generations(
 }
 
 absl::Status CaDirectory::CheckRenewable(const std::string& pem,
-                                         const KeyPair& ca) const {
-  const std::vector<CertificateInfo> file = ParseCertificates(pem);
+                                         const pki::KeyPair& ca) const {
+  const std::vector<pki::CertificateInfo> file = pki::ParseCertificates(pem);
   if (file.empty()) return absl::InvalidArgumentError("not a PEM certificate");
   if (file.front().is_ca) {
     return absl::FailedPreconditionError(
         "a CA is not renewed; `kv739 cert ca --rotate` replaces it");
   }
-  const std::vector<CertificateInfo> issuers = IssuersOf(pem, ca.certificate);
+  const std::vector<pki::CertificateInfo> issuers =
+      pki::IssuersOf(pem, ca.certificate);
   if (issuers.empty()) {
     return absl::FailedPreconditionError(
         absl::StrCat("no CA in ", certificate_path(), " has signed it"));
   }
   const absl::StatusOr<std::string> lists = ReadOptionalPemFile(list_path());
   if (!lists.ok()) return lists.status();
-  absl::StatusOr<std::vector<CertificateInfo>> related = Generations(file[0]);
+  absl::StatusOr<std::vector<pki::CertificateInfo>> related =
+      Generations(file[0]);
   if (!related.ok()) return related.status();
   related->insert(related->end(), issuers.begin(), issuers.end());
-  for (const CertificateInfo& one : *related) {
-    const absl::StatusOr<bool> revoked = IsRevoked(one.pem, *lists);
+  for (const pki::CertificateInfo& one : *related) {
+    const absl::StatusOr<bool> revoked = pki::IsRevoked(one.pem, *lists);
     if (!revoked.ok()) return AboutFile(list_path(), revoked.status());
     if (*revoked) return absl::FailedPreconditionError("it was revoked");
   }
@@ -244,7 +267,8 @@ absl::Status CaDirectory::RecordRenewal(const std::string& old_and_new) {
   const auto before = ReadOptionalPemFile(PathOf(kRenewedName));
   if (!before.ok()) return before.status();
   std::set<std::string> kept;
-  for (CertificateInfo& one : ParseCertificates(*before + old_and_new)) {
+  for (pki::CertificateInfo& one :
+       pki::ParseCertificates(*before + old_and_new)) {
     if (!one.is_ca && !HasExpired(one)) kept.insert(std::move(one.pem));
   }
   return WritePemFile(PathOf(kRenewedName), absl::StrJoin(kept, ""),
@@ -254,7 +278,7 @@ absl::Status CaDirectory::RecordRenewal(const std::string& old_and_new) {
 absl::Status CaDirectory::RenewFile(const std::string& path, int days) {
   const absl::StatusOr<std::string> old = ReadPemFile(path);
   if (!old.ok()) return old.status();
-  const absl::StatusOr<KeyPair> ca = ReadValidCa();
+  const absl::StatusOr<pki::KeyPair> ca = ReadValidCa();
   if (!ca.ok()) return ca.status();
   absl::Status status = CheckRenewable(*old, *ca);
   if (!status.ok()) return AboutFile(path, status);
@@ -263,9 +287,9 @@ absl::Status CaDirectory::RenewFile(const std::string& path, int days) {
     return absl::FailedPreconditionError(absl::StrCat(
         path, ": it also holds a key; renew a file with only the certificate"));
   }
-  const CertificateInfo previous = ParseCertificates(*old).front();
+  const pki::CertificateInfo previous = pki::ParseCertificates(*old).front();
   const absl::StatusOr<std::string> renewed =
-      Renew(*ca, *old, days > 0 ? days : previous.days);
+      pki::Renew(*ca, *old, days > 0 ? days : previous.days);
   if (!renewed.ok()) return AboutFile(path, renewed.status());
   status = RecordRenewal(previous.pem + *renewed);
   return status.ok() ? WritePemFile(path, *renewed, kPublicMode) : status;
@@ -274,13 +298,13 @@ absl::Status CaDirectory::RenewFile(const std::string& path, int days) {
 absl::Status CaDirectory::RevokeFile(const std::string& path) {
   const absl::StatusOr<std::string> pem = ReadPemFile(path);
   if (!pem.ok()) return pem.status();
-  const absl::StatusOr<KeyPair> ca = ReadCa();
+  const absl::StatusOr<pki::KeyPair> ca = ReadCa();
   if (!ca.ok()) return ca.status();
-  const std::vector<CertificateInfo> file = ParseCertificates(*pem);
+  const std::vector<pki::CertificateInfo> file = pki::ParseCertificates(*pem);
   if (file.empty()) {
     return absl::FailedPreconditionError(path + ": not a PEM certificate");
   }
-  if (file[0].is_ca && IssuersOf(*pem, ca->certificate).empty() &&
+  if (file[0].is_ca && pki::IssuersOf(*pem, ca->certificate).empty() &&
       ca->certificate.find(file[0].pem) != std::string::npos) {
     return absl::FailedPreconditionError(
         path +
@@ -289,16 +313,16 @@ absl::Status CaDirectory::RevokeFile(const std::string& path) {
   }
   const auto old_key = ReadOptionalPemFile(PathOf(kOldKeyName));
   if (!old_key.ok()) return old_key.status();
-  std::vector<KeyPair> signers = {*ca};
+  std::vector<pki::KeyPair> signers = {*ca};
   if (!old_key->empty()) signers.push_back({ca->certificate, *old_key});
   absl::StatusOr<std::string> lists = ReadOptionalPemFile(list_path());
   if (!lists.ok()) return lists.status();
   const auto generations = Generations(file.front());
   if (!generations.ok()) return generations.status();
   bool revoked = false;
-  for (const CertificateInfo& one : *generations) {
-    for (const KeyPair& signer : signers) {
-      absl::StatusOr<std::string> more = Revoke(signer, *lists, one.pem);
+  for (const pki::CertificateInfo& one : *generations) {
+    for (const pki::KeyPair& signer : signers) {
+      absl::StatusOr<std::string> more = pki::Revoke(signer, *lists, one.pem);
       if (absl::IsFailedPrecondition(more.status())) continue;
       if (!more.ok()) return AboutFile(list_path(), more.status());
       lists = std::move(more);

@@ -20,19 +20,26 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "client/command/security/certificates.h"
 #include "client/command/security/pem_files.h"
+#include "kv/cluster/find_cluster.h"
+#include "kv/net/certificates.h"
 
 namespace kv739::command {
+
+// Each CA has a name of its own: some programs choose among CAs by name only.
+absl::StatusOr<pki::KeyPair> MakeNamedCa(int days);
 
 class CaDirectory {
  public:
   explicit CaDirectory(const std::string& directory)
       : directory_(directory), lock_(directory) {}
+  // Without a ca.key, the CA is the directory's cluster.pem. For "." it may
+  // also be the one that clients find. Not for creating or rotating a CA.
+  CaDirectory(const std::string& directory, const kv::GetEnv& env);
 
   std::string PathOf(const std::string& name) const;
-  std::string certificate_path() const { return PathOf("ca.crt"); }
-  std::string key_path() const { return PathOf("ca.key"); }
+  std::string certificate_path() const;
+  std::string key_path() const;
   std::string list_path() const { return PathOf("revoked.crl"); }
 
   absl::Status Create(int days);
@@ -43,7 +50,7 @@ class CaDirectory {
   absl::Status RetireOld();
 
   // Writes STEM.key and STEM.crt, neither of which may exist; returns STEM.
-  absl::StatusOr<std::string> Issue(const CertificateWish& wish);
+  absl::StatusOr<std::string> Issue(const pki::CertificateWish& wish);
   // The files *.crt other than ca.crt, sorted.
   std::vector<std::string> CertificateFiles() const;
   // Replaces the file. `days` 0: as long as before. FAILED_PRECONDITION: it is
@@ -52,17 +59,19 @@ class CaDirectory {
   absl::Status RevokeFile(const std::string& path);
 
  private:
-  absl::StatusOr<KeyPair> ReadCa() const;
+  absl::StatusOr<pki::KeyPair> ReadCa() const;
   // As ReadCa(); FAILED_PRECONDITION if the CA has expired.
-  absl::StatusOr<KeyPair> ReadValidCa() const;
+  absl::StatusOr<pki::KeyPair> ReadValidCa() const;
   // `certificate` and the entries of renewed.pem that have its key.
-  absl::StatusOr<std::vector<CertificateInfo>> Generations(
-      const CertificateInfo& certificate) const;
-  absl::Status CheckRenewable(const std::string& pem, const KeyPair& ca) const;
+  absl::StatusOr<std::vector<pki::CertificateInfo>> Generations(
+      const pki::CertificateInfo& certificate) const;
+  absl::Status CheckRenewable(const std::string& pem,
+                              const pki::KeyPair& ca) const;
   absl::Status RecordRenewal(const std::string& old_and_new);
 
   const std::string directory_;
   const DirectoryLock lock_;
+  std::string cluster_pem_;
 };
 
 }  // namespace kv739::command

@@ -10,9 +10,10 @@
 #include "absl/strings/str_join.h"
 #include "client/command/commands.h"
 #include "client/command/security/ca_directory.h"
-#include "client/command/security/certificates.h"
+#include "client/command/security/cluster_pem_file.h"
 #include "client/command/security/grants.h"
 #include "client/command/security/pem_files.h"
+#include "kv/net/certificates.h"
 #include "kv/net/tls.h"
 #include "kv/text/text.h"
 
@@ -80,7 +81,7 @@ absl::StatusOr<CertificateSummary> SummaryOf(const CaDirectory& directory,
                                              const std::string& path) {
   const absl::StatusOr<std::string> pem = ReadPemFile(path);
   if (!pem.ok()) return pem.status();
-  const std::vector<CertificateInfo> file = ParseCertificates(*pem);
+  const std::vector<pki::CertificateInfo> file = pki::ParseCertificates(*pem);
   const absl::StatusOr<Principal> principal = ReadPrincipal(*pem);
   if (file.empty() || !principal.ok()) {
     return absl::FailedPreconditionError(
@@ -92,11 +93,11 @@ absl::StatusOr<CertificateSummary> SummaryOf(const CaDirectory& directory,
   const std::string cas =
       ReadPemFile(directory.certificate_path()).value_or("");
   const std::string lists = ReadPemFile(directory.list_path()).value_or("");
-  summary.revoked = IsRevoked(*pem, lists).value_or(false);
-  for (const CertificateInfo& ca : IssuersOf(*pem, *pem + cas)) {
+  summary.revoked = pki::IsRevoked(*pem, lists).value_or(false);
+  for (const pki::CertificateInfo& ca : pki::IssuersOf(*pem, *pem + cas)) {
     summary.ca_expires_first |= ca.expires_unix < summary.until;
     summary.until = std::min(summary.until, ca.expires_unix);
-    summary.revoked |= IsRevoked(ca.pem, lists).value_or(false);
+    summary.revoked |= pki::IsRevoked(ca.pem, lists).value_or(false);
   }
   return summary;
 }
@@ -118,9 +119,9 @@ int ReportWritten(Context& context, const CaDirectory& directory,
 }
 
 int IssueCertificate(Context& context, const CertArguments& arguments,
-                     CertificateWish wish) {
+                     pki::CertificateWish wish) {
   wish.days = arguments.days > 0 ? arguments.days : kValidDays;
-  CaDirectory directory(DirectoryOption(arguments));
+  CaDirectory directory(DirectoryOption(arguments), context.io.env);
   const absl::StatusOr<std::string> stem = directory.Issue(wish);
   if (!stem.ok()) return CertFailure(context, stem.status());
   return ReportWritten(context, directory, *stem + ".crt", *stem + ".key");
@@ -128,10 +129,10 @@ int IssueCertificate(Context& context, const CertArguments& arguments,
 
 // Skips what should not come back to life without being named.
 int RenewDirectory(Context& context, const CertArguments& arguments) {
-  CaDirectory directory(DirectoryOption(arguments));
+  CaDirectory directory(DirectoryOption(arguments), context.io.env);
   size_t renewed = 0;
   for (const std::string& path : directory.CertificateFiles()) {
-    const auto file = ParseCertificates(ReadPemFile(path).value_or(""));
+    const auto file = pki::ParseCertificates(ReadPemFile(path).value_or(""));
     const absl::Status status =
         !file.empty() && file[0].expires_unix <= time(nullptr)
             ? absl::FailedPreconditionError(
@@ -178,8 +179,40 @@ int CertCa(Context& context, const CertArguments& arguments) {
   return code;
 }
 
+int CertCluster(Context& context, const CertArguments& arguments) {
+  const std::string& path = arguments.names.front();
+  const int days = arguments.days > 0 ? arguments.days : kCaDays;
+  absl::Status status;
+  std::string done;
+  if (arguments.rotate) {
+    status = RotateClusterPem(path, days);
+    done =
+        " has a new key, and the old one still works. Copy it to all servers "
+        "and clients, and then run this command with --retire-old.";
+  } else if (arguments.retire_old) {
+    status = RetireOldCa(path);
+    done = " no longer trusts the old key. Copy it to all servers and clients.";
+  } else if (arguments.write_ca.empty() || !FileExists(path)) {
+    status = CreateClusterPem(path, days);
+    done =
+        " is created. Copy it to wherever the cluster file goes, and keep it "
+        "secret: its holder may do everything.";
+  } else {
+    done = " is unchanged.";
+  }
+  if (status.ok() && !arguments.write_ca.empty()) {
+    const absl::StatusOr<std::string> pem = ReadPemFile(path);
+    status = pem.ok() ? WritePublicCa(*pem, arguments.write_ca) : pem.status();
+    absl::StrAppend(&done, " Other callers get ", arguments.write_ca, ".");
+  }
+  if (!status.ok()) return CertFailure(context, status);
+  context.changed = true;
+  context.Show(absl::StrCat(path, done, "\n"), {{"file", path}});
+  return kOk;
+}
+
 int CertServer(Context& context, const CertArguments& arguments) {
-  CertificateWish wish;
+  pki::CertificateWish wish;
   wish.name = arguments.names.front();
   wish.hosts = arguments.names;
   wish.grants = {{Role::kNode, ""}};
@@ -193,7 +226,7 @@ int CertUser(Context& context, const CertArguments& arguments) {
     return context.Fail(kUsage,
                         "--prefix requires --role reader or --role writer");
   }
-  CertificateWish wish;
+  pki::CertificateWish wish;
   wish.name = arguments.names.front();
   for (const std::string& prefix : arguments.prefixes) {
     wish.grants.push_back({*role, prefix});
@@ -214,7 +247,7 @@ int CertRenew(Context& context, const CertArguments& arguments) {
   int exit = kOk;
   for (const std::string& name : arguments.names) {
     const CertificateLocation at = Locate(arguments, name);
-    CaDirectory directory(at.directory);
+    CaDirectory directory(at.directory, context.io.env);
     const absl::Status status = directory.RenewFile(at.file, arguments.days);
     exit = std::max(exit, status.ok()
                               ? ReportWritten(context, directory, at.file, "")
@@ -225,7 +258,7 @@ int CertRenew(Context& context, const CertArguments& arguments) {
 
 int CertRevoke(Context& context, const CertArguments& arguments) {
   const CertificateLocation at = Locate(arguments, arguments.names.front());
-  CaDirectory directory(at.directory);
+  CaDirectory directory(at.directory, context.io.env);
   const absl::Status status = directory.RevokeFile(at.file);
   if (!status.ok()) return CertFailure(context, status);
   context.changed = true;
@@ -245,7 +278,8 @@ int CertRevoke(Context& context, const CertArguments& arguments) {
 
 int CertShow(Context& context, const CertArguments& arguments) {
   const CertificateLocation at = Locate(arguments, arguments.names.front());
-  const auto summary = SummaryOf(CaDirectory(at.directory), at.file);
+  const auto summary =
+      SummaryOf(CaDirectory(at.directory, context.io.env), at.file);
   if (!summary.ok()) return CertFailure(context, summary.status());
   context.Show(summary->Text() + "\n", {{"name", summary->name},
                                         {"roles", summary->roles},
@@ -255,9 +289,11 @@ int CertShow(Context& context, const CertArguments& arguments) {
 }
 
 constexpr char kCertHelp[] =
-    "All files are in one directory (--dir). The CA is ca.crt and ca.key, and "
+    "Most clusters need only cluster.pem. To keep the CA's key off the "
+    "servers, "
+    "use a directory (--dir) instead. Its CA is ca.crt and ca.key, and "
     "revoked.crl lists revoked certificates. Give each server and client "
-    "ca.crt and its own certificate and key. Never copy ca.key to a server.";
+    "ca.crt and its own certificate and key.";
 
 constexpr char kRenewHelp[] =
     "Replaces only the .crt file: the key, names and roles do not change. "
@@ -282,14 +318,24 @@ void AddCert(Command* app) {
   const auto add_days = [&](CLI::App* verb, const char* what) {
     verb->add_option("--days", a->days, what)->check(CLI::Range(1, 36500));
   };
-  CLI::App* ca = add("ca", "Create or rotate the certificate authority (CA)",
-                     {"kv739 cert ca --dir certs"}, CertCa);
-  add_days(ca, "Days until expiry (default: 3650)");
-  CLI::Option* rotate = ca->add_flag(
-      "--rotate", a->rotate, "Add a new CA and keep trusting the old one");
-  ca->add_flag("--retire-old", a->retire_old,
-               "Remove the old CA to finish a rotation")
-      ->excludes(rotate);
+  CLI::App* cluster = cert->Add(
+      "cluster", "Create or rotate cluster.pem, which secures a cluster",
+      {"kv739 cert cluster cluster.pem"},
+      [a](Context& c) { return CertCluster(c, *a); });
+  cluster->add_option("FILE", a->names, "The file to write")
+      ->required()
+      ->expected(1);
+  AddWriteCa(cluster, a);
+  for (CLI::App* verb :
+       {cluster, add("ca", "Create or rotate the certificate authority (CA)",
+                     {"kv739 cert ca --dir certs"}, CertCa)}) {
+    add_days(verb, "Days until expiry (default: 3650)");
+    CLI::Option* rotate = verb->add_flag(
+        "--rotate", a->rotate, "Add a new CA and keep trusting the old one");
+    verb->add_flag("--retire-old", a->retire_old,
+                   "Remove the old CA to finish a rotation")
+        ->excludes(rotate);
+  }
   CLI::App* server =
       add("server", "Create one server certificate for the given hosts",
           {"kv739 cert server db1.example.com 10.0.0.1"}, CertServer);

@@ -19,6 +19,12 @@ void AddRoles(CLI::App* verb, CertArguments* a) {
       ->take_all();
 }
 
+void AddWriteCa(CLI::App* verb, CertArguments* a) {
+  verb->add_option("--write-ca", a->write_ca,
+                   "Write the public CA file, for Redis and HTTP clients")
+      ->type_name("FILE");
+}
+
 std::vector<std::string> RoleTexts(const std::vector<Grant>& grants) {
   std::vector<std::string> roles;
   for (const Grant& grant : grants) {

@@ -18,6 +18,7 @@ struct CertArguments {
   int days = 0;        // 0: the usual
   bool rotate = false;
   bool retire_old = false;
+  std::string write_ca;  // a path; empty: not given
   std::vector<std::string> names;
   std::string role = "reader";
   std::vector<std::string> prefixes;
@@ -26,6 +27,8 @@ struct CertArguments {
 
 // --role and --prefix.
 void AddRoles(CLI::App* verb, CertArguments* a);
+// --write-ca.
+void AddWriteCa(CLI::App* verb, CertArguments* a);
 // "reader", "writer of orders/*"
 std::vector<std::string> RoleTexts(const std::vector<Grant>& grants);
 

@@ -11,6 +11,7 @@
 #include "client/command/cluster/survey.h"
 #include "client/command/commands.h"
 #include "client/command/report/table.h"
+#include "client/command/security/cluster_pem_file.h"
 #include "client/command/security/grants.h"
 #include "kv/net/tls.h"
 
@@ -112,6 +113,12 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
   if (!before.ok()) {
     return FailRequest(context, "cannot add the token", before.status());
   }
+  // Before the token is added, because it cannot be shown again.
+  if (!arguments.write_ca.empty() && context.tls() != nullptr) {
+    const absl::Status written =
+        WritePublicCa(context.tls()->texts().ca, arguments.write_ca);
+    if (!written.ok()) return context.Fail(kNo, std::string(written.message()));
+  }
   const bool replaces = std::any_of(
       before->tokens().begin(), before->tokens().end(),
       [&](const v1::Token& old) { return old.name() == token->name(); });
@@ -196,11 +203,12 @@ void AddToken(Command* app) {
   };
   CLI::App* add =
       token->Add("add", "Create a token, or replace an existing one",
-                 {"kv739 token add billing --role writer",
+                 {"kv739 token add billing --role writer --write-ca ca.crt",
                   "kv739 token add shop --role writer --namespace orders"},
                  [a](Context& c) { return TokenAdd(c, *a); });
   add_name(add);
   AddRoles(add, a);
+  AddWriteCa(add, a);
   add->add_option("--namespace", a->namespaces,
                   "Limit access to the keys of this namespace (repeatable)")
       ->type_name("NAME")

@@ -12,9 +12,6 @@ namespace {
 
 GuardRules Rules(const GatewayOptions& options, const GatewayParts& parts) {
   GuardRules rules;
-  rules.remote_writes = options.remote_writes;
-  rules.trust = options.trust;
-  rules.addresses = options.addresses;
   rules.names = options.names;
   rules.access = parts.access;
   rules.is_server = [map = parts.map](absl::string_view host) {
@@ -100,6 +97,14 @@ void Gateway::AddRoutes(http::Server* server) const {
   Register(services_.get(), ApiRoutes(services_.get(), server->worker()),
            server);
   Register(services_.get(), ConsoleRoutes(), server);
+}
+
+void Gateway::AddProbes(http::Server* server) const {
+  std::vector<Route> routes = ApiRoutes(services_.get(), server->worker());
+  std::erase_if(routes, [](const Route& route) {
+    return route.access != Guard::Access::kProbe;
+  });
+  Register(services_.get(), routes, server);
 }
 
 void Gateway::Stop() {

@@ -1,7 +1,6 @@
 // HTTP for keys and for the state of the cluster: docs/guides/http.md.
 //
 // It parses requests for the dispatcher and prints their results.
-// Several HTTP servers may carry its routes.
 #ifndef KV739_SERVER_GATEWAY_GATEWAY_H_
 #define KV739_SERVER_GATEWAY_GATEWAY_H_
 
@@ -13,11 +12,9 @@
 #include "kv/cluster/cluster_map.h"
 #include "kv/cluster/find_security.h"
 #include "server/auth/access.h"
-#include "server/auth/host_trust.h"
 #include "server/frontend/http/health.h"
 #include "server/http/message.h"
 #include "server/http/server.h"
-#include "server/os/listen_address.h"
 #include "server/request/dispatcher.h"
 
 namespace kv739::http_frontend {
@@ -25,10 +22,7 @@ namespace kv739::http_frontend {
 struct GatewayOptions {
   // host:port at which the admin routes reach this server.
   std::string server;
-  kv::ClientSecurity security;  // with which it reaches the servers
-  bool remote_writes = false;   // take writes of other hosts
-  server::HostTrust trust;
-  server::HttpAddresses addresses;
+  kv::ClientSecurity security;     // with which it reaches the servers
   std::vector<std::string> names;  // further ones that HTTP may call us by
 };
 
@@ -55,6 +49,8 @@ class Gateway {
 
   // Before Start() of `server`.
   void AddRoutes(http::Server* server) const;
+  // The same for only /livez and /readyz.
+  void AddProbes(http::Server* server) const;
   // Ends the admin requests that wait, and rejects later ones.
   void Stop();
 

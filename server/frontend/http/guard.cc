@@ -13,7 +13,6 @@
 #include "raft/planted.h"
 #include "server/frontend/http/host_names.h"
 #include "server/http/error.h"
-#include "server/os/local_address.h"
 
 namespace kv739::http_frontend {
 namespace {
@@ -33,22 +32,6 @@ bool IsNumeric(const std::string& host) {
   in6_addr address;
   return inet_pton(AF_INET, host.c_str(), &address) == 1 ||
          inet_pton(AF_INET6, host.c_str(), &address) == 1;
-}
-
-bool IsProxied(const http::Request& request) {
-  for (const absl::string_view forwarded :
-       {"forwarded", "x-forwarded-for", "x-real-ip", "via"}) {
-    if (!request.Header(forwarded).empty()) return true;
-  }
-  return false;
-}
-
-// Whether the request was made on this host. A proxy here speaks for others.
-bool IsFromHere(const http::Request& request) {
-  return (!IsProxied(request) ||
-          KV739_PLANTED(A2_http_proxy_counts_as_local)) &&
-         (server::IsLoopbackHost(request.client) ||
-          (!request.client.empty() && server::IsLocalAddress(request.client)));
 }
 
 absl::Status OutcomeOf(const http::Response& response) {
@@ -115,13 +98,6 @@ std::optional<http::Response> Guard::Refuse(const http::Request& request,
 std::optional<http::Response> Guard::Judge(const http::Request& request,
                                            Access access) const {
   if (access == Access::kProbe) return std::nullopt;
-  if (!rules_.addresses.Contains(request.local)) {
-    return http::Error(
-        403, "metrics_only",
-        absl::StrCat("at ", request.local,
-                     " this server serves only /metrics, /livez and /readyz"),
-        "use an address that the server itself listens on, or set http.host");
-  }
   if (!KnowsHost(request.Header("host"))) {
     return http::Error(
         421, "unknown_host",
@@ -148,36 +124,6 @@ std::optional<http::Response> Guard::Judge(const http::Request& request,
     return http::Error(
         403, "other_site", "cross-site writes and admin calls are not allowed",
         "send the request from a program or from this server's console");
-  }
-  // It does not matter then where he is.
-  if (request.caller != nullptr || access == Access::kHold) return std::nullopt;
-  return JudgeByHost(request, access);
-}
-
-std::optional<http::Response> Guard::JudgeByHost(const http::Request& request,
-                                                 Access access) const {
-  const bool here = IsFromHere(request);
-  if (access == Access::kAdmin) {
-    const absl::Status allowed = rules_.trust.CheckAdmin(
-        here,
-        absl::StrCat(IsProxied(request) ? "a proxy at " : "", request.client));
-    if (!allowed.ok()) {
-      return http::Error(403, "remote_operator", allowed.message(),
-                         "see the roles in docs/operating/security.md");
-    }
-    if (request.method == "GET") return std::nullopt;
-  }
-  if (!rules_.remote_writes && !rules_.trust.Trusts(here)) {
-    return http::Error(403, "remote_write",
-                       absl::StrCat("this server does not accept HTTP writes "
-                                    "from other hosts or through proxies (",
-                                    request.client, ")"),
-                       rules_.trust.local
-                           ? "write from the server's host or with lib739kv, "
-                             "or set http.remote_writes"
-                           : "trust_local is false, so local clients count as "
-                             "remote: write with lib739kv, authenticate with a "
-                             "role that can write, or set http.remote_writes");
   }
   return std::nullopt;
 }

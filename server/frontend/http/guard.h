@@ -12,17 +12,11 @@
 
 #include "absl/strings/string_view.h"
 #include "server/auth/access.h"
-#include "server/auth/host_trust.h"
 #include "server/http/message.h"
-#include "server/os/listen_address.h"
 
 namespace kv739::http_frontend {
 
 struct GuardRules {
-  // Take writes of other hosts.
-  bool remote_writes = false;
-  server::HostTrust trust;
-  server::HttpAddresses addresses;
   // Further names that this server may be called by, with or without a port.
   std::vector<std::string> names;
   // Whether a server of the cluster has this full or short name; any thread.
@@ -34,7 +28,7 @@ struct GuardRules {
 class Guard {
  public:
   enum class Access {
-    kProbe,     // with any host name, and at any address
+    kProbe,     // with any host name, and on the metrics port
     kAnybody,   // what is no secret
     kOptional,  // anybody; the handler reads the credentials
     kKnown,     // a caller with any role
@@ -54,18 +48,13 @@ class Guard {
   //   421  Host is a name that is not ours: a page whose name was made to lead
   //        here (DNS rebinding) could read everything otherwise
   //   401  the caller has to say who he is
-  //   403  a write that another site's page makes, or another host; a role that
-  //        the caller lacks; a request to an
-  //        address that is only for metrics and probes
+  //   403  a write that another site's page makes; a role that the caller lacks
   std::optional<http::Response> Refuse(const http::Request& request,
                                        Access access) const;
 
  private:
   std::optional<http::Response> Judge(const http::Request& request,
                                       Access access) const;
-  // For writes and admin calls without credentials.
-  std::optional<http::Response> JudgeByHost(const http::Request& request,
-                                            Access access) const;
   bool KnowsHost(absl::string_view host) const;
   bool IsFromOtherSite(const http::Request& request) const;
 

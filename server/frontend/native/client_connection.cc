@@ -34,9 +34,7 @@ ClientConnection::ClientConnection(Owner* owner, Stream stream,
               {stream.principal(), PeerAddress(stream.fd())}},
       stream_(std::make_shared<Stream>(std::move(stream))),
       writer_(kMaxKeptBytes),
-      results_(limits, shared_->counts.get(), FrontEnd::kNative) {
-  sender_.on_this_host = ComesFromThisHost(stream_->fd());
-}
+      results_(limits, shared_->counts.get(), FrontEnd::kNative) {}
 
 ClientConnection::~ClientConnection() = default;
 

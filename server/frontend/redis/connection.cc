@@ -104,7 +104,6 @@ void Connection::Open() {
   identity->sender.front_end = server::FrontEnd::kRedis;
   identity->sender.requester = {stream_.principal(), address_};
   shared_->services->backend->dispatcher().Authenticate(&identity->sender);
-  identity->write_denial = WriteDenial(identity->sender);
   ClientState client;
   client.local_address = LocalAddressOf(stream_.fd());
   client.asks_sentinel = asks_sentinel_;
@@ -112,20 +111,6 @@ void Connection::Open() {
   session_ =
       std::make_shared<Session>(shared_->services, std::move(client), this);
   state_ = State::kOpen;
-}
-
-std::string Connection::WriteDenial(const server::Sender& sender) const {
-  const ConnectionOptions& options = shared_->options;
-  if (!sender.free || options.remote_writes ||
-      options.trust.Trusts(server::ComesFromThisHost(stream_.fd()))) {
-    return "";
-  }
-  return absl::StrCat(
-      "NOPERM this server accepts writes without credentials ",
-      options.trust.local ? "only from its own host"
-                          : "from no host (trust_local is false)",
-      ", and this client is at ", address_,
-      "; authenticate with a role that can write, or set redis.remote_writes");
 }
 
 // ---- receiving ----

@@ -20,7 +20,6 @@
 #include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "kv/net/stream.h"
-#include "server/auth/host_trust.h"
 #include "server/frontend/redis/byte_queue.h"
 #include "server/frontend/redis/session.h"
 #include "server/net/poller.h"
@@ -43,10 +42,6 @@ struct ConnectionOptions {
   absl::Duration handshake_time = absl::Seconds(10);
   // How long a connection may hold memory that others need, without progress.
   absl::Duration stall_time = absl::Seconds(5);
-
-  // For writes without credentials.
-  server::HostTrust trust;
-  bool remote_writes = false;
 };
 
 class Connection final : public server::Poller::Watcher,
@@ -127,7 +122,6 @@ class Connection final : public server::Poller::Watcher,
 
   void Greet();
   void Open();
-  std::string WriteDenial(const server::Sender& sender) const;
 
   void Read();
   void OnGone(int error);

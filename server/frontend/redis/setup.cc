@@ -115,8 +115,6 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.engine.leads = parts.leads;
 
   ConnectionOptions& connection = options.connection;
-  connection.trust.local = settings.trust_local && settings.redis_trust_local;
-  connection.remote_writes = settings.redis_remote_writes;
   // Keys, tokens and scripts are arguments too, however small values must be.
   connection.parser.argument_bytes =
       std::max<size_t>(settings.max_value_bytes, kMaxLineBytes);
@@ -192,9 +190,6 @@ absl::StatusOr<std::unique_ptr<FrontEnd>> FrontEnd::Start(
   std::unique_ptr<FrontEnd> front_end(new FrontEnd());
   front_end->listener_ =
       Listener::Start(parts.dispatcher, *std::move(sockets), options);
-  // trust_local is turned off where a relay brings callers from the network.
-  front_end->reachable_ =
-      addresses.ReachableFromNetwork() || !settings.redis_trust_local;
   front_end->client_command_ = RedisCliCommand(parts, port);
   return front_end;
 }

@@ -43,8 +43,6 @@ class FrontEnd {
       const FrontEndParts& parts);
   ~FrontEnd();  // see ~Listener()
 
-  // Clients on other hosts may reach it.
-  bool reachable() const { return reachable_; }
   // A command line that connects to it.
   const std::string& client_command() const { return client_command_; }
 
@@ -52,7 +50,6 @@ class FrontEnd {
   FrontEnd();
 
   std::unique_ptr<Listener> listener_;
-  bool reachable_ = false;
   std::string client_command_;
 };
 

@@ -25,12 +25,13 @@ const server::Caller& CallerOf(const ClientState& client) {
   return client.identity->sender.requester.caller;
 }
 
-// Without TLS there are no tokens. Any password is accepted then, so that URLs
-// with one work, and it changes nothing. False: the reply is an error.
-bool LogIn(const LocalContext& context, absl::string_view token) {
+// An open server accepts only what Redis without a password does: the user
+// "default". False: the reply is an error.
+bool LogIn(const LocalContext& context, absl::string_view user,
+           absl::string_view token) {
   const server::Access& access = AccessOf(context);
+  if (access.tls() == nullptr && user == "default") return true;
   const absl::StatusOr<server::Caller> caller = access.OfToken(token);
-  if (caller.ok() && *caller == nullptr) return true;
   auto identity = std::make_shared<Identity>();
   server::Sender& sender = identity->sender;
   sender = context.client.initial_identity->sender;
@@ -85,6 +86,7 @@ void DescribeServer(const ClientState& client, Reply& reply) {
 
 struct HelloOptions {
   std::optional<Protocol> protocol;
+  const std::string* user = nullptr;
   const std::string* token = nullptr;
   const std::string* name = nullptr;
 };
@@ -105,6 +107,7 @@ std::optional<HelloOptions> ParseHello(const Arguments& arguments,
   for (size_t n = 2; n < arguments.size(); ++n) {
     const size_t following = arguments.size() - n - 1;
     if (absl::EqualsIgnoreCase(arguments[n], "auth") && following >= 2) {
+      options.user = &arguments[n + 1];
       n += 2;
       options.token = &arguments[n];
     } else if (absl::EqualsIgnoreCase(arguments[n], "setname") &&
@@ -127,7 +130,9 @@ void HelloCommand(const LocalContext& context) {
   const std::optional<HelloOptions> options =
       ParseHello(context.arguments, context.reply);
   if (!options) return;
-  if (options->token != nullptr && !LogIn(context, *options->token)) return;
+  if (options->token != nullptr &&
+      !LogIn(context, *options->user, *options->token))
+    return;
   if (!client.asks_sentinel &&
       absl::IsUnauthenticated(AccessOf(context).CheckKnown(CallerOf(client)))) {
     return context.reply.Error(
@@ -142,7 +147,14 @@ void HelloCommand(const LocalContext& context) {
 
 void AuthCommand(const LocalContext& context) {
   if (context.arguments.size() > 3) return context.reply.Error(kSyntaxError);
-  if (LogIn(context, context.arguments.back())) context.reply.Ok();
+  if (context.arguments.size() == 2 && AccessOf(context).tls() == nullptr) {
+    return context.reply.Error(
+        "ERR AUTH <password> called without any password configured for the "
+        "default user. Are you sure your configuration is correct?");
+  }
+  if (LogIn(context, context.arguments[1], context.arguments.back())) {
+    context.reply.Ok();
+  }
 }
 
 void SelectCommand(const LocalContext& context) {

@@ -44,7 +44,7 @@ std::string CheckScriptCall(const KeyContext& eval, const Command* command,
   if (eval.keys().ExceedsLimits())
     return TooLargeForTransaction(*eval.pass().options);
   const Identity& identity = eval.identity();
-  if (identity.sender.free && identity.write_denial.empty()) return "";
+  if (identity.sender.free) return "";
   return CheckKeyPermissions(*command, eval.call().database, arguments,
                              [&](absl::string_view key, bool writes) {
                                return eval.pass().CheckPermission(identity, key,

@@ -52,13 +52,13 @@ struct EncodedJob {
 struct EncodedJobs {
   std::string requester;
   bool free = false;
-  std::string write_denial;
+  std::string unused;  // servers of 0.6.0 expect the field
   std::string first_key;
   std::map<std::string, std::string> scripts;  // by SHA-1
   std::vector<EncodedJob> jobs;
   static auto Fields(auto& self) {
-    return std::tie(self.requester, self.free, self.write_denial,
-                    self.first_key, self.scripts, self.jobs);
+    return std::tie(self.requester, self.free, self.unused, self.first_key,
+                    self.scripts, self.jobs);
   }
 };
 
@@ -140,8 +140,7 @@ void AppendJobs(absl::Span<const Job> jobs, const EngineOptions& options,
                 bool sources, std::string* out) {
   const Identity& identity = *jobs.front().identity;
   EncodedJobs all{server::EncodeRequester(identity.sender.requester),
-                  identity.sender.free, identity.write_denial,
-                  jobs.front().first_key};
+                  identity.sender.free, "", jobs.front().first_key};
   all.jobs.reserve(jobs.size());
   for (const Job& job : jobs) {
     EncodedJob& encoded =
@@ -173,8 +172,7 @@ std::vector<Job> ReadJobs(
   auto identity = std::make_shared<Identity>(
       Identity{{.front_end = server::FrontEnd::kRedis,
                 .requester = *std::move(requester),
-                .free = all.free},
-               std::move(all.write_denial)});
+                .free = all.free}});
   authenticate(&identity->sender);
   ScriptsBySha scripts;
   for (auto& [sha, body] : all.scripts) {

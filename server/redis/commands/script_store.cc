@@ -53,11 +53,9 @@ kv::Request AnyWriteRequest() {
 
 bool MayWriteAnyKey(const Identity& identity) {
   const server::Sender& sender = identity.sender;
-  return identity.write_denial.empty() &&
-         (sender.free ||
-          (sender.known.ok() &&
-           server::CheckRoles(*sender.requester.caller, AnyWriteRequest())
-               .ok()));
+  return sender.free ||
+         (sender.known.ok() &&
+          server::CheckRoles(*sender.requester.caller, AnyWriteRequest()).ok());
 }
 
 absl::Status NoScript() {

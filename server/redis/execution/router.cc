@@ -44,9 +44,7 @@ Lane Router::Place(Batch* batch, const std::vector<std::string>& keys) {
   const auto first = absl::c_find_if(keys, [&](const std::string& key) {
     return IsGranted(identity, kv::OwnerOfKey(key), /*writes=*/false);
   });
-  if (first == keys.end() || !identity.write_denial.empty() || !options_.map) {
-    return {};
-  }
+  if (first == keys.end() || !options_.map) return {};
   const raft::GroupId group = GroupOf(map.get(), *first);
   // Otherwise it needs the receipts of a forwarded batch even here. They let a
   // commit give up early on another group, and a pop learn its outcome alone.

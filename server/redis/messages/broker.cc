@@ -27,8 +27,8 @@ constexpr char kAnswerTooLarge[] =
 
 std::string UserOf(const Identity& identity) {
   const server::Caller& caller = identity.sender.requester.caller;
-  return absl::StrCat(identity.write_denial.empty() ? "w" : "r",
-                      caller != nullptr ? caller->name : "");
+  // Servers of 0.6.0 compare it with the same prefix.
+  return absl::StrCat("w", caller != nullptr ? caller->name : "");
 }
 
 Broker::Broker(Backend* backend, const EngineOptions& options)

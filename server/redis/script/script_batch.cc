@@ -295,7 +295,6 @@ class ScriptBatch {
   bool IsAllowed(const kv::Transaction& transaction) const {
     if (KV739_PLANTED(Y6_lua_process_is_trusted)) return true;
     const bool may_write =
-        jobs_.front().identity->write_denial.empty() &&
         AnyCall(jobs_, [](const Call& call) { return call.may_write; });
     return transaction.branches[kv::kElse].empty() &&
            absl::c_all_of(

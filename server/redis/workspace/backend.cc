@@ -44,10 +44,9 @@ raft::GroupId GroupOf(const kv::ClusterMap* map, absl::string_view key) {
 
 std::string CredentialsOf(const Identity& identity) {
   const server::Caller& caller = identity.sender.requester.caller;
-  const absl::string_view writes = identity.write_denial.empty() ? "w" : "r";
-  if (caller == nullptr) return std::string(writes);
-  return caller->token.empty() ? absl::StrCat(writes, "c", caller->certificate)
-                               : absl::StrCat(writes, "t", caller->token);
+  if (caller == nullptr) return "";
+  return caller->token.empty() ? absl::StrCat("c", caller->certificate)
+                               : absl::StrCat("t", caller->token);
 }
 
 std::string RanTooLong(const EngineOptions& options, absl::Duration limit) {
@@ -79,18 +78,13 @@ absl::Status StatusOfFailure(const kv::Result& failure) {
 bool IsGranted(const Identity& identity, absl::string_view stored_key,
                bool writes) {
   const server::Caller& caller = identity.sender.requester.caller;
-  return (!writes || identity.write_denial.empty()) &&
-         (identity.sender.free ||
-          (caller != nullptr &&
-           caller->May(writes ? Role::kWriter : Role::kReader, stored_key)));
+  return identity.sender.free ||
+         (caller != nullptr &&
+          caller->May(writes ? Role::kWriter : Role::kReader, stored_key));
 }
 
 std::string CheckPermission(const Backend& backend, const Identity& identity,
                             absl::string_view stored_key, bool writes) {
-  if (writes && !identity.write_denial.empty() &&
-      !KV739_PLANTED(A2_redis_untrusted_host_writes)) {
-    return identity.write_denial;
-  }
   if (identity.sender.free) return "";
   kv::Request request;
   request.action = writes ? kv::Action::kPut : kv::Action::kGet;

@@ -30,8 +30,6 @@ namespace kv739::redis {
 // Who sends the commands of a connection. AUTH replaces it as a whole.
 struct Identity {
   server::Sender sender;
-  // Set if the connection may not write because of its host: the error.
-  std::string write_denial;
 };
 
 // What a key costs a transaction beside its bytes, in memory and in time.

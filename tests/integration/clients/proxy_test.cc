@@ -85,11 +85,6 @@ class ProxyTest : public ClusterTest {
                 HasSubstr("other_site"));
     EXPECT_THAT(Curl("v1/kv/k", {"-H", "Host: evil.example"}),
                 EndsWith(" 421"));
-    EXPECT_THAT(Curl("v1/check"), HasSubstr("remote_operator"));
-    // A relay that adds no header looks like this.
-    EXPECT_THAT(*Exchange(cluster().http_port(0),
-                          "GET /v1/check HTTP/1.1\r\nHost: localhost\r\n\r\n"),
-                HasSubstr("remote_operator"));
 
     EXPECT_THAT(Curl("console.js"), EndsWith(" 200"));
     constexpr int kNoBrowser = 77;

@@ -35,8 +35,7 @@ class ZoneLossTest : public ::testing::Test {
     ClusterOptions options{
         .servers = kListed,
         .extra = kAll - kListed,
-        .settings =
-            absl::StrCat("server.allow_remote_admin: true\n", kSoonReplaced),
+        .settings = absl::StrCat("tls.mode: off\n", kSoonReplaced),
         .failed = ProgramFailed};
     for (int i = 0; i < kAll; ++i) {
       options.places[i] = {

@@ -42,10 +42,10 @@ class BackupStatusTest : public ClusterTest {
     ASSERT_NO_FATAL_FAILURE(StartClusterWith(
         {.servers = 3,
          .groups_per_five = kGroups,
-         .settings = absl::StrCat(
-             certificates_.Settings("allow"), "server.trust_local: false\n",
-             "membership.balance_leaders: false\n", "log.slow_request_ms: 1\n",
-             "backup.await_restore: true\n"),
+         .settings = absl::StrCat(certificates_.Settings("allow"),
+                                  "membership.balance_leaders: false\n",
+                                  "log.slow_request_ms: 1\n",
+                                  "backup.await_restore: true\n"),
          .credentials = CredentialsOf(certificates_.Of("op")),
          .failed = ProgramFailed}));
   }

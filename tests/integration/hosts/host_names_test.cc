@@ -3,6 +3,7 @@
 #include <sys/mount.h>
 
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <string>
 #include <utility>
 #include <vector>
@@ -73,6 +74,9 @@ class HostNamesTest : public ::testing::Test {
                       Path(hosts)}};
     }
     cluster_ = std::make_unique<Cluster>(std::move(options));
+    const CommandResult made =
+        Kv739({"cert", "cluster", cluster_->dir() + "/cluster.pem"});
+    ASSERT_EQ(made.code, 0) << made.output;
   }
   void StartServer(int i, const std::vector<std::string>& more = {}) {
     ASSERT_EQ(cluster_->LaunchWith(i, more), absl::OkStatus());
@@ -108,7 +112,7 @@ class HostNamesTest : public ::testing::Test {
 };
 
 // As Debian writes /etc/hosts.
-TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
+TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnerMayStopThem) {
   PlaceOnOwnHosts("127.0.1.1");
   for (int i = 0; i < kServers; ++i) StartServer(i);
   CommandResult result = Kv739({"status", "--wait"});
@@ -117,24 +121,19 @@ TEST_F(HostNamesTest, ServersFindEachOtherAndTheirOwnHostMayStopThem) {
   EXPECT_THAT(Kv739({"get", "a"}).output, HasSubstr("b"));
 
   // Admin calls over HTTP, wherever the leader is.
+  result = Kv739({"--json", "token", "add", "op", "--role", "admin",
+                  "--write-ca", Path("ca.crt")});
+  ASSERT_EQ(result.code, 0) << result.output;
+  const std::string token = nlohmann::json::parse(result.output)["token"];
   for (int i = 0; i < kServers; ++i) {
-    EXPECT_THAT(Curl({"localhost:8080/v1/check"}, i), HasSubstr("\"ok\":true"));
-    EXPECT_EQ(Curl({"-XPUT", "-d", R"({"state":"on"})",
-                    "localhost:8080/v1/balancing"},
-                   i),
-              " 204");
+    const std::string url = absl::StrCat("https://db", i, ":8080/v1/check");
+    EXPECT_THAT(Curl({"--cacert", Path("ca.crt"), "--retry", "5", "--fail",
+                      "--retry-all-errors", "--oauth2-bearer", token, url}),
+                HasSubstr("\"ok\":true"));
+    EXPECT_THAT(Curl({"--cacert", Path("ca.crt"), url}, i), EndsWith(" 401"));
   }
-  EXPECT_THAT(Curl({"db0:8080/v1/check"}, 1), HasSubstr("remote_operator"));
-  EXPECT_EQ(Curl({"db0:8080/v1/kv/a"}), "b 200");
-  EXPECT_NE(Kv739({"server", "stop", cluster_->address(0)}, /*where=*/1).code,
-            0);
 
-  // From another host, and from its own by the address that others use.
   result = Kv739({"server", "stop", cluster_->address(0)});
-  EXPECT_NE(result.code, 0);
-  EXPECT_THAT(result.output, HasSubstr("only from the server's host ("));
-  EXPECT_TRUE(cluster_->running(0));
-  result = Kv739({"server", "stop", cluster_->address(0)}, /*where=*/0);
   EXPECT_EQ(result.code, 0) << result.output;
   EXPECT_EQ(cluster_->WaitExit(0), 0);
 }
@@ -147,9 +146,9 @@ TEST_F(HostNamesTest, ALocalhostClusterGivesNoKeysToTheNetwork) {
                      .places = {{0, place}, {1, place}, {2, place}},
                      .failed = ProgramFailed});
   for (const bool open : {false, true}) {
-    WriteFile(
-        cluster_->settings_path(),
-        absl::StrCat(kTestSettings, open ? "http: {host: 0.0.0.0}\n" : ""));
+    WriteFile(cluster_->settings_path(),
+              absl::StrCat(kTestSettings,
+                           open ? "http.host: 0.0.0.0\ntls.mode: off\n" : ""));
     for (int i = 0; i < kServers; ++i) StartServer(i);
     const CommandResult status = Kv739({"status", "--wait"}, 0);
     ASSERT_EQ(status.code, 0) << status.output;
@@ -157,10 +156,10 @@ TEST_F(HostNamesTest, ALocalhostClusterGivesNoKeysToTheNetwork) {
         << status.output;
     EXPECT_EQ(Kv739({"put", "a", "b"}, 0).code, 0);
     const std::string outer = Network::Host(0);
-    EXPECT_EQ(Curl({"localhost:9090/v1/kv/a"}, 0), "b 200");
+    EXPECT_THAT(Curl({"localhost:9090/v1/kv/a"}, 0), EndsWith(" 404"));
     EXPECT_EQ(Curl({outer + ":8080/v1/kv/a"}), open ? "b 200" : " 000");
-    EXPECT_THAT(Curl({outer + ":9090/v1/kv/a"}),
-                EndsWith(open ? "b 200" : " 403"));
+    EXPECT_THAT(Curl({outer + ":9090/v1/kv/a"}), EndsWith(" 404"));
+    EXPECT_THAT(Curl({outer + ":9090/readyz"}), EndsWith(" 200"));
     EXPECT_THAT(Curl({outer + ":9090/metrics"}), EndsWith(" 200"));
     cluster_->KillHardAll();
   }

@@ -8,8 +8,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "client/command/security/certificates.h"
 #include "kv/base/types.h"
+#include "kv/net/certificates.h"
 #include "kv739/kvstore/kvstore.grpc.pb.h"
 #include "tests/integration/security/tls_cluster.h"
 #include "tests/support/grpc_requests.h"
@@ -32,7 +32,7 @@ class PermissionsTest : public ClusterTest {
                       .failed = ProgramFailed});
   }
   void MakeUserWithoutRole(const std::string& name) {
-    const auto made = command::MakeCertificate(
+    const auto made = pki::MakeCertificate(
         {ReadFile(certificates_.Path("ca.crt")),
          ReadFile(certificates_.Path("ca.key"))},
         {.name = name, .hosts = {"printer.example"}, .grants = {}, .days = 30});

@@ -11,18 +11,18 @@ void WriteKey(const std::string& path, const std::string& text) {
   chmod(path.c_str(), S_IRUSR | S_IWUSR);
 }
 
-TestCa::TestCa() : ca_(command::MakeCa("test CA", 1).value()) {
+TestCa::TestCa() : ca_(pki::MakeCa("test CA", 1).value()) {
   WriteFile(Path("ca.crt"), ca_.certificate);
 }
 
 TlsFiles TestCa::Make(const std::string& name, const std::vector<Grant>& grants,
                       int days) const {
-  command::CertificateWish wish = {
+  pki::CertificateWish wish = {
       .name = name, .hosts = {}, .grants = grants, .days = days};
   for (const Grant& grant : grants) {
     if (grant.role == Role::kNode) wish.hosts = {"localhost"};
   }
-  const command::KeyPair pair = command::MakeCertificate(ca_, wish).value();
+  const pki::KeyPair pair = pki::MakeCertificate(ca_, wish).value();
   const std::string stem = Path(name);
   WriteFile(stem + ".crt", pair.certificate);
   WriteKey(stem + ".key", pair.key);
@@ -34,9 +34,9 @@ TlsFiles TestCa::Make(const std::string& name, const std::vector<Grant>& grants,
 
 void TestCa::Revoke(const TlsFiles& files) const {
   const std::string list = Path("revoked.crl");
-  WriteFile(list,
-            command::Revoke(ca_, ReadFile(list), ReadFile(files.certificate))
-                .value());
+  WriteFile(
+      list,
+      pki::Revoke(ca_, ReadFile(list), ReadFile(files.certificate)).value());
 }
 
 }  // namespace kv739::test

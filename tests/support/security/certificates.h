@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "client/command/security/certificates.h"
+#include "kv/net/certificates.h"
 #include "kv/net/principal.h"
 #include "kv/net/tls.h"
 #include "tests/support/process/process.h"
@@ -30,7 +30,7 @@ class TestCa {
 
  private:
   TempDir dir_;
-  command::KeyPair ca_;
+  pki::KeyPair ca_;
 };
 
 // With the mode that keys have.

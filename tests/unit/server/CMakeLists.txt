@@ -107,7 +107,8 @@ kv739_add_test(outer_logging_test server_tests ARGS outer_logging_test.cc LABELS
 
 # Settings, start and stop.
 kv739_tests(outer_tests
-  TESTS config/configuration_test.cc config/outer_command_line_test.cc
+  TESTS config/configuration_test.cc config/choose_security_test.cc
+    config/outer_command_line_test.cc
     config/outer_settings_test.cc config/peers_test.cc join/first_start_test.cc
     join/discovery_test.cc join/joining_test.cc join/outer_data_directory_test.cc join/startup_test.cc
     supervisor/outer_supervisor_socket_test.cc supervisor/outer_supervisor_test.cc

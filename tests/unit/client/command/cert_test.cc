@@ -5,12 +5,15 @@
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
+#include <filesystem>
+#include <fstream>
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "client/command/security/certificates.h"
+#include "kv/net/certificates.h"
 #include "kv/net/tls.h"
 #include "kv/text/text.h"
 #include "tests/unit/client/command/harness.h"
@@ -51,8 +54,8 @@ class CertTest : public ::testing::Test {
   // Replaces ca.crt and ca.key by an intermediate CA below them, which is also
   // middle.crt.
   void SignWithAnIntermediateCa() const {
-    const KeyPair root = {Text("ca.crt"), Text("ca.key")};
-    const KeyPair middle = MakeCa("middle", 2).value();
+    const pki::KeyPair root = {Text("ca.crt"), Text("ca.key")};
+    const pki::KeyPair middle = pki::MakeCa("middle", 2).value();
     const std::string certificate = Renew(root, middle.certificate, 2).value();
     dir_.Write("root/ca.crt", root.certificate);
     dir_.Write("root/ca.key", root.key);
@@ -165,7 +168,7 @@ TEST_F(CertTest, ListsOfWhatIsRevoked) {
   EXPECT_FALSE(good("b"));
   EXPECT_TRUE(good("c"));
 
-  const auto other = MakeCa("other", 1);
+  const auto other = pki::MakeCa("other", 1);
   ASSERT_TRUE(other.ok());
   const Ran ran = Cert({"revoke", dir_.Write("other.crt", other->certificate)});
   EXPECT_EQ(ran.exit, kNo);
@@ -184,9 +187,9 @@ TEST_F(CertTest, RenewalKeepsKeyNamesRolesAndPermissions) {
   EXPECT_EQ(ran.exit, kOk) << ran.err;
   EXPECT_THAT(ran.out, HasSubstr("eve.crt for eve: writer of o/*; valid"));
   EXPECT_NE(Text("eve.crt"), first);
-  EXPECT_EQ(ParseCertificates(Text("db1.crt"))[0].days, 3);
+  EXPECT_EQ(pki::ParseCertificates(Text("db1.crt"))[0].days, 3);
   EXPECT_EQ(Cert({"renew", "db1.crt", "--days", "30"}).exit, kOk);
-  EXPECT_EQ(ParseCertificates(Text("db1.crt"))[0].days, 30);
+  EXPECT_EQ(pki::ParseCertificates(Text("db1.crt"))[0].days, 30);
   EXPECT_EQ(Text("db1.key"), key);
   EXPECT_EQ(Mode("db1.crt"), 0604);
   EXPECT_TRUE(TlsContext::Make({.ca = Path("ca.crt"),
@@ -211,12 +214,12 @@ TEST_F(CertTest, RenewalDoesNotGrantAccessThatHadEnded) {
   ASSERT_EQ(Cert({"ca"}).exit, kOk);
   ASSERT_EQ(Cert({"user", "gone"}).exit, kOk);
   ASSERT_EQ(Cert({"revoke", "gone.crt"}).exit, kOk);
-  const auto admin = [](const KeyPair& ca, int days) {
-    return MakeCertificate(ca, {"x", {}, {{Role::kAdmin, ""}}, days})
+  const auto admin = [](const pki::KeyPair& ca, int days) {
+    return pki::MakeCertificate(ca, {"x", {}, {{Role::kAdmin, ""}}, days})
         .value()
         .certificate;
   };
-  dir_.Write("foreign.crt", admin(MakeCa("kv739 CA", 1).value(), 1));
+  dir_.Write("foreign.crt", admin(pki::MakeCa("kv739 CA", 1).value(), 1));
   dir_.Write("late.crt", admin({Text("ca.crt"), Text("ca.key")}, -1));
   const Ran all = Cert({"renew"});
   EXPECT_EQ(all.exit, kNo);
@@ -239,7 +242,7 @@ TEST_F(CertTest, RotationOfTheCa) {
   ASSERT_EQ(Cert({"revoke", "before.crt"}).exit, kOk);
   ASSERT_EQ(Cert({"ca", "--rotate"}).exit, kOk);
   EXPECT_EQ(Cert({"ca", "--rotate"}).exit, kNo);
-  EXPECT_EQ(ParseCertificates(Text("ca.crt")).size(), 2u);
+  EXPECT_EQ(pki::ParseCertificates(Text("ca.crt")).size(), 2u);
   EXPECT_EQ(Cert({"revoke", "during.crt"}).exit, kOk);
   EXPECT_TRUE(Revoked(Text("before.crt")));
   EXPECT_TRUE(Revoked(Text("during.crt")));
@@ -249,10 +252,10 @@ TEST_F(CertTest, RotationOfTheCa) {
 
   ASSERT_EQ(Cert({"renew"}).exit, kOk);
   ASSERT_EQ(Cert({"ca", "--retire-old"}).exit, kOk);
-  EXPECT_EQ(ParseCertificates(Text("ca.crt")).size(), 1u);
-  EXPECT_EQ(IssuersOf(Text("stays.crt"), Text("ca.crt")).size(), 1u);
+  EXPECT_EQ(pki::ParseCertificates(Text("ca.crt")).size(), 1u);
+  EXPECT_EQ(pki::IssuersOf(Text("stays.crt"), Text("ca.crt")).size(), 1u);
   EXPECT_FALSE(Revoked(Text("stays.crt")));
-  EXPECT_EQ(ListsSignedBy(old_ca, Text("revoked.crl")).value(), "");
+  EXPECT_EQ(pki::ListsSignedBy(old_ca, Text("revoked.crl")).value(), "");
   EXPECT_EQ(Cert({"renew", "before.crt"}).exit, kNo);
   EXPECT_EQ(Cert({"ca", "--rotate"}).exit, kOk) << "the next one";
 }
@@ -263,19 +266,22 @@ TEST_F(CertTest, AnIntermediateCaSignsAndIsRevoked) {
   const Ran made = Cert({"user", "eve"});
   EXPECT_THAT(
       made.out,
-      HasSubstr(DayOf(ParseCertificates(Text("middle.crt"))[0].expires_unix) +
-                ", limited by its CA"));
+      HasSubstr(
+          DayOf(pki::ParseCertificates(Text("middle.crt"))[0].expires_unix) +
+          ", limited by its CA"));
   EXPECT_THAT(made.err, HasSubstr("can read all keys"));
-  EXPECT_EQ(ParseCertificates(Text("eve.crt")).size(), 2u);
+  EXPECT_EQ(pki::ParseCertificates(Text("eve.crt")).size(), 2u);
   // Without --dir, from another directory.
   EXPECT_EQ(RunCommand({"cert", "revoke", Path("eve.crt")}).exit, kOk);
-  EXPECT_TRUE(IsRevoked(Text("eve.crt"), Text("revoked.crl")).value());
-  EXPECT_NE(ListsSignedBy(Text("root/ca.crt"), Text("revoked.crl")).value(), "")
+  EXPECT_TRUE(pki::IsRevoked(Text("eve.crt"), Text("revoked.crl")).value());
+  EXPECT_NE(
+      pki::ListsSignedBy(Text("root/ca.crt"), Text("revoked.crl")).value(), "")
       << "the root's list stays";
   const Ran ran =
       RunCommand({"cert", "revoke", Path("middle.crt"), "--dir", Path("root")});
   EXPECT_THAT(ran.out, HasSubstr("all certificates that this CA signed"));
-  EXPECT_TRUE(IsRevoked(Text("middle.crt"), Text("root/revoked.crl")).value());
+  EXPECT_TRUE(
+      pki::IsRevoked(Text("middle.crt"), Text("root/revoked.crl")).value());
 }
 
 TEST_F(CertTest, TheListLastsAsLongAsTheCaAndIsNeverLost) {
@@ -284,10 +290,10 @@ TEST_F(CertTest, TheListLastsAsLongAsTheCaAndIsNeverLost) {
   BIO* const file = BIO_new_file(Path("revoked.crl").c_str(), "r");
   X509_CRL* const list = PEM_read_bio_X509_CRL(file, nullptr, nullptr, nullptr);
   ASSERT_NE(X509_CRL_get0_nextUpdate(list), nullptr);
-  EXPECT_EQ(
-      ASN1_TIME_cmp_time_t(X509_CRL_get0_nextUpdate(list),
-                           ParseCertificates(Text("ca.crt"))[0].expires_unix),
-      0);
+  EXPECT_EQ(ASN1_TIME_cmp_time_t(
+                X509_CRL_get0_nextUpdate(list),
+                pki::ParseCertificates(Text("ca.crt"))[0].expires_unix),
+            0);
   X509_CRL_free(list);
   BIO_free(file);
   const std::string cut =
@@ -324,6 +330,84 @@ TEST_F(CertTest, Json) {
   EXPECT_EQ(shown["roles"], nlohmann::json({"reader of o/*"}));
   EXPECT_EQ(shown["until"], made["until"]);
   EXPECT_EQ(ask({"revoke", Path("eve.crt")})["list"], Path("revoked.crl"));
+}
+
+class ClusterPemTest : public CertTest {
+ protected:
+  void SetUp() override { ASSERT_EQ(Cluster({}).code, 0); }
+
+  Ran Cluster(std::vector<std::string> words) const {
+    words.insert(words.begin(), {"cert", "cluster", Path("cluster.pem")});
+    return RunCommand(std::move(words));
+  }
+  // A server with a copy of the file as it is now.
+  std::shared_ptr<TlsContext> Holder(const std::string& name) const {
+    std::filesystem::copy_file(Path("cluster.pem"), Path(name));
+    return TlsContext::Make({.ca = Path(name)}, TlsSide::kServer,
+                            {name, {"db1"}})
+        .value();
+  }
+  static bool Accepts(const TlsContext& one, const TlsContext& other) {
+    return one.CheckServer(other.texts().certificate).ok();
+  }
+};
+
+TEST_F(ClusterPemTest, IsSecretAndNeverOverwritten) {
+  EXPECT_EQ(Mode("cluster.pem"), 0600U);
+  const std::string before = Text("cluster.pem");
+  EXPECT_THAT(Cluster({}).err, HasSubstr("already exists"));
+  EXPECT_THAT(Cluster({"--write-ca", Path("cluster.pem")}).err,
+              HasSubstr("has a private key"));
+  EXPECT_THAT(Cluster({"--retire-old"}).err, HasSubstr("has no old CA"));
+  ASSERT_EQ(Cluster({"--write-ca", Path("public.crt")}).code, 0);
+  EXPECT_EQ(Text("cluster.pem"), before);
+  EXPECT_EQ(Text("public.crt"), pki::ParseCertificates(before).at(0).pem);
+
+  ASSERT_EQ(chmod(Path("cluster.pem").c_str(), 0644), 0);
+  EXPECT_TRUE(absl::IsPermissionDenied(
+      TlsContext::Make({.ca = Path("cluster.pem")}).status()));
+}
+
+TEST_F(ClusterPemTest, OnlyNeighboringStepsOfARotationAcceptEachOther) {
+  const auto leaked = Holder("leaked");
+  ASSERT_EQ(Cluster({"--rotate"}).code, 0);
+  EXPECT_THAT(Cluster({"--rotate"}).err, HasSubstr("--retire-old"));
+  const auto between = Holder("between");
+  ASSERT_EQ(Cluster({"--retire-old"}).code, 0);
+  const auto after = Holder("after");
+  for (const auto& other : {leaked, after}) {
+    EXPECT_TRUE(Accepts(*between, *other));
+    EXPECT_TRUE(Accepts(*other, *between));
+  }
+  EXPECT_FALSE(Accepts(*after, *leaked));
+  EXPECT_FALSE(Accepts(*leaked, *after));
+}
+
+TEST_F(ClusterPemTest, AHolderKeepsItsCertificateUntilAWholeNewFileArrives) {
+  const auto server = Holder("copy");
+  const TlsFiles before = server->texts();
+  EXPECT_TRUE(server->Refresh(/*force=*/true).ok());
+  EXPECT_EQ(server->texts(), before);
+
+  ASSERT_EQ(Cluster({"--rotate"}).code, 0);
+  const std::string next = Text("cluster.pem");
+  for (size_t size = 0; size + 10 < next.size(); size += 37) {
+    std::ofstream(Path("copy")) << next.substr(0, size);
+    EXPECT_FALSE(server->Refresh(/*force=*/true).ok()) << size;
+    EXPECT_EQ(server->texts(), before) << size;
+  }
+  std::ofstream(Path("copy")) << next;
+  EXPECT_TRUE(server->Refresh(/*force=*/true).ok());
+  EXPECT_NE(server->texts().certificate, before.certificate);
+}
+
+TEST_F(ClusterPemTest, SignsTheCertificatesOfUsers) {
+  ASSERT_EQ(Cert({"user", "ann", "--role", "writer"}).code, 0);
+  const auto server = Holder("copy");
+  const auto ann = server->VerifyClient(Text("ann.crt"), /*resumed=*/false);
+  ASSERT_TRUE(ann.ok()) << ann.status();
+  EXPECT_TRUE(ann->May(Role::kWriter));
+  EXPECT_FALSE(ann->May(Role::kAdmin));
 }
 
 }  // namespace

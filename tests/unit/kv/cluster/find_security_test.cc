@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <map>
@@ -10,7 +11,9 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "kv/net/certificates.h"
 #include "tests/support/process/process.h"
+#include "tests/support/security/certificates.h"
 
 namespace kv739::kv {
 namespace {
@@ -82,9 +85,36 @@ TEST_F(FindSecurityTest, WhatIsRefused) {
           "tls must be off, prefer or require, not maybe");
   Refused("db1:1?token=t", "needs TLS");
   Refused("db1:1?key=k", "needs TLS");
+  Refused("db1:1?tls=require", "needs a CA");
   const auto missing = MakeTls(*Find("db1:1?ca=/nowhere/ca.crt"));
   EXPECT_TRUE(absl::IsNotFound(missing.status()));
   EXPECT_THAT(missing.status().message(), HasSubstr("/nowhere/ca.crt"));
+}
+
+TEST_F(FindSecurityTest, ClusterPemIsFoundBesideTheFileAndThenInTheHome) {
+  const test::TempDir dir;
+  const std::string file = dir.path() + "/cluster.conf";
+  const std::string beside = dir.path() + "/cluster.pem";
+  const std::string of_user = dir.path() + "/kv739/cluster.pem";
+  variables_ = {{"XDG_CONFIG_HOME", dir.path()}};
+  test::WriteFile(file, "localhost:1\n");
+  ASSERT_EQ(mkdir((dir.path() + "/kv739").c_str(), 0700), 0);
+  const pki::KeyPair ca = pki::MakeCa("CA", 1).value();
+  test::WriteKey(of_user, ca.certificate + ca.key);
+
+  EXPECT_EQ(Find("192.0.2.1:1")->files.ca, of_user);
+  EXPECT_FALSE(Find("192.0.2.1:1")->prefers());
+  EXPECT_FALSE(Find("localhost:1,192.0.2.1:1")->prefers());
+  EXPECT_TRUE(Find(file)->prefers()) << "a cluster on loopback may be open";
+  EXPECT_FALSE(Find(file + "?token=t")->prefers());
+  EXPECT_EQ(Find(file + "?tls=off")->files.ca, "");
+
+  test::WriteKey(beside, ca.certificate + ca.key);
+  EXPECT_EQ(Find(file)->files.ca, beside);
+  EXPECT_FALSE(Find(file)->prefers());
+  const auto holder = MakeTls(*Find(file)).value();
+  EXPECT_TRUE(ReadPrincipal(holder->texts().certificate)->May(Role::kAdmin));
+  EXPECT_EQ(MakeTls(*Find(file + "?token=t")).value()->texts().certificate, "");
 }
 
 TEST_F(FindSecurityTest, ANamespaceIsNeverIgnored) {

@@ -132,17 +132,8 @@ TEST_F(AccessTest, BackupAndRestoreFollowTheRulesOfAdminCalls) {
          {writer_, orders_, Make("partial", {{Role::kAdmin, "o/"}})}) {
       EXPECT_TRUE(absl::IsPermissionDenied(May(access, caller, operation)));
     }
-    const auto without_credentials = [&](HostTrust trust, bool on_this_host) {
-      const Dispatcher dispatcher(std::make_shared<Access>(), nullptr,
-                                  std::make_shared<RequestCounts>(), trust);
-      Sender sender{.on_this_host = on_this_host};
-      dispatcher.Authenticate(&sender);
-      return !dispatcher.Authorize(sender, operation);
-    };
-    EXPECT_TRUE(without_credentials({}, true));
-    EXPECT_FALSE(without_credentials({}, false));
-    EXPECT_FALSE(without_credentials({.local = false}, true));
-    EXPECT_TRUE(without_credentials({.remote_admin = true}, false));
+    EXPECT_TRUE(absl::IsUnauthenticated(May(access, nullptr, operation)));
+    EXPECT_TRUE(May(Of(TlsMode::kAllow), nullptr, operation).ok());
   }
 }
 
@@ -190,6 +181,8 @@ TEST_F(AccessTest, CredentialsForAProxyAreIgnoredWithoutAccessControl) {
   }
   EXPECT_EQ(access.OfHeader("Basic YW55OnNlY3JldA==").value()->name, "ann");
   EXPECT_TRUE(absl::IsUnauthenticated(access.OfHeader("Bearer x").status()));
+  EXPECT_THAT(std::string(Access().OfHeader("Bearer x").status().message()),
+              HasSubstr("checks no tokens"));
 }
 
 TEST_F(AccessTest, WhiteSpaceAroundATokenIsIgnoredAndExpiryIsNamed) {

@@ -71,11 +71,11 @@ TEST(Settings, TakesEveryKindOfValue) {
 
 TEST(Settings, TakesDottedNamesBesideSections) {
   const auto s = Settings::Parse(
-      "server.allow_remote_admin: true\nserver:\n  loops: 2\n"
+      "server.forward_grpc: true\nserver:\n  loops: 2\n"
       "server.allow_die: false\n",
       "s.yaml");
   ASSERT_TRUE(s.ok()) << s.status();
-  EXPECT_TRUE(s->allow_remote_admin);
+  EXPECT_TRUE(s->forward_grpc);
   EXPECT_EQ(s->loops, 2u);
   EXPECT_FALSE(s->allow_die);
   EXPECT_THAT(ErrorOf("server.loops: 2\nserver:\n  loops: 2\n"),

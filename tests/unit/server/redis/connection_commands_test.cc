@@ -32,12 +32,6 @@ class ConnectionCommandsTest : public SlotFixture {
         [map] { return map; }));
     Connect(1, nullptr, &client_);
   }
-
-  void DenyWrites() {
-    auto identity = std::make_shared<Identity>(*client_.identity);
-    identity->write_denial = "NOPERM remote";
-    client_.identity = client_.initial_identity = identity;
-  }
 };
 
 TEST_F(ConnectionCommandsTest, HelloChangesNothingUnlessItSucceeds) {
@@ -52,23 +46,23 @@ TEST_F(ConnectionCommandsTest, HelloChangesNothingUnlessItSucceeds) {
   EXPECT_EQ(client_.name, "a");
 }
 
-TEST_F(ConnectionCommandsTest, WithoutTlsAPasswordIsAcceptedAndGrantsNothing) {
-  DenyWrites();
-  EXPECT_EQ(Call({"auth", "secret"}), "+OK\r\n");
-  EXPECT_THAT(Call({"hello", "3", "auth", "a", "b"}), StartsWith("%7"));
+TEST_F(ConnectionCommandsTest, AnOpenServerAnswersAsRedisWithoutAPassword) {
+  EXPECT_THAT(Call({"auth", "secret"}), StartsWith("-ERR AUTH <password>"));
+  EXPECT_THAT(Call({"auth", "bob", "secret"}), StartsWith("-WRONGPASS"));
+  EXPECT_THAT(Call({"hello", "3", "auth", "a", "b"}), StartsWith("-WRONGPASS"));
+  EXPECT_EQ(Call({"auth", "default", "secret"}), "+OK\r\n");
+  EXPECT_THAT(Call({"hello", "3", "auth", "default", "b"}), StartsWith("%7"));
   EXPECT_EQ(client_.identity, client_.initial_identity);
 }
 
 TEST_F(ConnectionCommandsTest, ATokenReplacesTheIdentityUntilReset) {
   RequireTokens();
-  DenyWrites();
   EXPECT_THAT(Call({"hello", "3"}), StartsWith("-NOAUTH"));
   EXPECT_THAT(Call({"auth", "old"}),
               AllOf(StartsWith("-WRONGPASS"), HasSubstr("expired")));
   EXPECT_THAT(Call({"hello", "3", "auth", "x", "admin"}), StartsWith("%7"));
   EXPECT_THAT(Call({"auth", "wrong"}), StartsWith("-WRONGPASS"));
   EXPECT_EQ(client_.identity->sender.requester.caller->name, "admin");
-  EXPECT_EQ(client_.identity->write_denial, "");
   EXPECT_EQ(Call({"select", "15"}), "+OK\r\n");
   EXPECT_EQ(Call({"select", "16"}), "-ERR DB index is out of range\r\n");
   EXPECT_EQ(client_.database, 15);

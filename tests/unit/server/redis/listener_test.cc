@@ -243,15 +243,6 @@ TEST_F(RedisListener, RejectsALargeCommandWhenMemoryStaysShort) {
   EXPECT_TRUE(client.Pings());
 }
 
-TEST_F(RedisListener, DeniesWritesOfUntrustedHosts) {
-  options_.connection.trust.local = false;
-  Start();
-  RawClient client(port_);
-  client.Send("SET k v\r\n");
-  EXPECT_THAT(client.Read(1),
-              testing::MatchesRegex("-NOPERM .*redis.remote_writes\r\n"));
-}
-
 TEST_F(RedisListener, AnswersWhatItHasTakenWhenItStops) {
   options_.engine.timeout = options_.stop_time = absl::Minutes(1);
   Start();

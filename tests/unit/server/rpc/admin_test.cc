@@ -276,7 +276,6 @@ class AdminTest : public RpcFixture {
     replica.group = kv::kDirectoryGroup;
     replica.core.soft.role = raft::Role::kLeader;
     handler_.stats.replicas = {replica};
-    options_.admin.trust.remote_admin = true;
     options_.admin.directory.is_there = [](NodeId) { return true; };
     options_.admin.directory.propose = [this](const kv::DirectoryChange& change,
                                               DirectoryDone done) {

@@ -2,8 +2,6 @@
 #include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/descriptor_database.h>
 #include <grpcpp/generic/generic_stub.h>
-#include <ifaddrs.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -475,50 +473,6 @@ TEST_F(RpcServiceTest, StatusShowsReplicas) {
 
 // ---- admin ----
 
-TEST(IsPeerOfThisHostTest, KnowsItsAddressesInAllSpellings) {
-  for (const char* peer :
-       {"ipv4:127.0.0.1:5", "ipv4:127.9.9.9:5", "ipv6:[::1]:5",
-        "ipv6:%5B::1%5D:5", "ipv6:[::ffff:127.0.0.1]:5", "unix:/tmp/x"}) {
-    EXPECT_TRUE(IsPeerOfThisHost(peer)) << peer;
-  }
-  for (const char* peer :
-       {"ipv4:203.0.113.1:5", "ipv4:1.127.0.1:5", "ipv6:[::10]:5",
-        "ipv6:%5B2001:db8::1%5D:5", "ipv6:[::ffff:203.0.113.1]:5", "", "::1",
-        "ipv4:", "ipv6:[]:5", "ipv4:localhost:5"}) {
-    EXPECT_FALSE(IsPeerOfThisHost(peer)) << peer;
-  }
-}
-
-// Whatever this machine has; in one without a network only loopbacks.
-TEST(IsPeerOfThisHostTest, AnyAddressOfTheHostWillDo) {
-  ifaddrs* interfaces = nullptr;
-  ASSERT_EQ(getifaddrs(&interfaces), 0);
-  for (const ifaddrs* i = interfaces; i != nullptr; i = i->ifa_next) {
-    if (i->ifa_addr == nullptr) continue;
-    const int family = i->ifa_addr->sa_family;
-    if (family != AF_INET && family != AF_INET6) continue;
-    char host[NI_MAXHOST];
-    ASSERT_EQ(getnameinfo(i->ifa_addr,
-                          family == AF_INET ? sizeof(sockaddr_in)
-                                            : sizeof(sockaddr_in6),
-                          host, sizeof host, nullptr, 0, NI_NUMERICHOST),
-              0);
-    const std::string peer =
-        family == AF_INET
-            ? absl::StrCat("ipv4:", host, ":5")
-            : absl::StrCat("ipv6:%5B",
-                           absl::StrReplaceAll(host, {{"%", "%25"}}), "%5D:5");
-    EXPECT_TRUE(IsPeerOfThisHost(peer)) << peer;
-    // The same address on another link is another host's.
-    const auto* v6 = reinterpret_cast<const sockaddr_in6*>(i->ifa_addr);
-    if (family == AF_INET6 && v6->sin6_scope_id != 0) {
-      const std::string bare(host, strcspn(host, "%"));
-      EXPECT_FALSE(IsPeerOfThisHost(absl::StrCat("ipv6:[", bare, "%77]:5")));
-    }
-  }
-  freeifaddrs(interfaces);
-}
-
 class RpcAdminTest : public RpcFixture {
  protected:
   RpcServerOptions Options() {
@@ -562,14 +516,6 @@ TEST_F(RpcAdminTest, DieCanBeSwitchedOff) {
   EXPECT_EQ(Die(false).error_code(), grpc::PERMISSION_DENIED);
   EXPECT_FALSE(exited_.HasBeenNotified());
   EXPECT_FALSE(stopped_.HasBeenNotified());
-}
-
-TEST_F(RpcAdminTest, BehindARelayTheOwnHostIsNotTrusted) {
-  RpcServerOptions options = Options();
-  options.admin.trust.local = false;
-  Start(options);
-  EXPECT_EQ(Die(false).error_code(), grpc::PERMISSION_DENIED);
-  EXPECT_FALSE(exited_.HasBeenNotified());
 }
 
 TEST_F(RpcAdminTest, TransferFindsTheTargetByItsAddress) {

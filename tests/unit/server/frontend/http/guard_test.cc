@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/net/socket.h"
 #include "server/frontend/http/host_names.h"
+#include "server/os/listen_address.h"
 
 namespace kv739::http_frontend {
 namespace {
@@ -28,7 +29,6 @@ class GuardTest : public ::testing::Test {
     };
     http::Request request;
     request.method = method_;
-    request.local = local_;
     request.client = client;
     request.headers = std::move(headers);
     const auto refusal = Guard(rules_).Refuse(request, access);
@@ -37,7 +37,6 @@ class GuardTest : public ::testing::Test {
 
   GuardRules rules_;
   std::string method_ = "PUT";
-  std::string local_ = "127.0.0.1";
 };
 
 TEST_F(GuardTest, AnswersToItsNamesAlone) {
@@ -111,78 +110,36 @@ TEST_F(GuardTest, TheConsoleWritesThroughAProxyThatReplacesHost) {
             403);
 }
 
-TEST_F(GuardTest, AdminCallsFollowTheSettingOfGrpc) {
+TEST_F(GuardTest, TheAddressOfACallerDoesNotCount) {
+  for (const char* client : {"127.0.0.1", "192.0.2.7"}) {
+    for (const Access access :
+         {Access::kRead, Access::kWrite, Access::kAdmin}) {
+      rules_.access = std::make_shared<server::Access>();
+      EXPECT_EQ(Ask(access, {{"via", "1.1 proxy"}}, client), 0);
+      rules_.access =
+          std::make_shared<server::Access>(server::TlsMode::kRequire, nullptr);
+      EXPECT_EQ(Ask(access, {}, client), 401);
+    }
+  }
+}
+
+TEST_F(GuardTest, PagesOfOtherSitesMakeNoAdminCalls) {
   for (const char* method : {"GET", "PUT"}) {
     method_ = method;
-    EXPECT_EQ(Ask(Access::kAdmin, {}), 0);
     EXPECT_EQ(Ask(Access::kAdmin, {{"sec-fetch-site", "cross-site"}}), 403);
-    EXPECT_EQ(Ask(Access::kAdmin, {{"via", "1.1 proxy"}}), 403);
-    EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 403);
   }
-  rules_.trust.remote_admin = true;
-  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 403) << "it is a write";
-  method_ = "GET";
-  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 0);
-  method_ = "PUT";
-  rules_.remote_writes = true;
-  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 0);
-  rules_.trust.remote_admin = false;
-  EXPECT_EQ(Ask(Access::kAdmin, {}, "192.0.2.7"), 403);
 }
 
-TEST_F(GuardTest, BehindARelayTheOwnHostIsLikeAnyOther) {
-  rules_.trust.local = false;
-  EXPECT_EQ(Ask(Access::kRead, {}), 0);
-  EXPECT_EQ(Ask(Access::kWrite, {}), 403);
-  rules_.remote_writes = true;
-  EXPECT_EQ(Ask(Access::kWrite, {}), 0);
-  EXPECT_EQ(Ask(Access::kAdmin, {}), 403);
-}
-
-TEST_F(GuardTest, KeysAreServedOnlyWhereTheServerListens) {
-  struct Row {
-    const char* setting;
-    std::vector<std::string> binds;
-    bool first, second, v6;  // served at 192.0.2.1, 192.0.2.2 and 2001:db8::1
+TEST(HttpAddresses, AreThoseOfTheServerUnlessTheyAreSet) {
+  using ::testing::ElementsAre;
+  const auto hosts = [](const char* setting, const char* bind) {
+    return server::HttpAddresses(setting, "192.0.2.1:1", {bind, ""}).hosts();
   };
-  for (const Row& row : std::vector<Row>{
-           {"auto", {"127.0.0.1:1", ""}, false, false, false},
-           {"auto", {"[::1]:1"}, false, false, false},
-           {"auto", {"192.0.2.1:1"}, true, false, false},
-           {"auto", {"[2001:db8::1]:1"}, false, false, true},
-           {"auto", {"127.0.0.1:1", "192.0.2.2:2"}, false, true, false},
-           {"auto", {"*:1"}, true, true, false},
-           {"0.0.0.0", {"127.0.0.1:1"}, true, true, false},
-           {"::", {"127.0.0.1:1"}, true, true, true},
-           {"127.0.0.1", {"*:1"}, false, false, false}}) {
-    SCOPED_TRACE(testing::Message() << row.setting << " " << row.binds[0]);
-    rules_.addresses =
-        server::HttpAddresses(row.setting, "192.0.2.1:1", row.binds);
-    const auto serves = [this](const char* local) {
-      local_ = local;
-      return Ask(Access::kRead, {}) == 0;
-    };
-    EXPECT_TRUE(serves("127.0.0.1"));
-    EXPECT_EQ(serves("192.0.2.1"), row.first);
-    EXPECT_EQ(serves("192.0.2.2"), row.second);
-    EXPECT_EQ(serves("2001:db8::1"), row.v6);
-    EXPECT_EQ(rules_.addresses.ReachableFromNetwork(),
-              row.first || row.second || row.v6);
-  }
-}
-
-TEST_F(GuardTest, OtherHostsWriteOnlyIfTheyMay) {
-  const http::Headers headers = {{"host", "db1.example.com"}};
-  EXPECT_EQ(Ask(Access::kWrite, headers, "::1"), 0);
-  EXPECT_EQ(Ask(Access::kWrite, headers, "192.0.2.7"), 403);
-  EXPECT_EQ(Ask(Access::kWrite, headers, ""), 403);
-  EXPECT_EQ(Ask(Access::kRead, headers, "192.0.2.7"), 0);
-  // A proxy on this host speaks for others.
-  EXPECT_EQ(Ask(Access::kWrite, {headers[0], {"x-forwarded-for", "192.0.2.7"}},
-                "127.0.0.1"),
-            403);
-  rules_.remote_writes = true;
-  EXPECT_EQ(Ask(Access::kWrite, headers, "192.0.2.7"), 0);
+  EXPECT_THAT(hosts("auto", "127.0.0.1:1"), ElementsAre("127.0.0.1"));
+  EXPECT_THAT(hosts("auto", "192.0.2.1:1"),
+              ElementsAre("127.0.0.1", "192.0.2.1"));
+  EXPECT_THAT(hosts("auto", "*:1"), ElementsAre("0.0.0.0"));
+  EXPECT_THAT(hosts("127.0.0.1", "*:1"), ElementsAre("127.0.0.1"));
 }
 
 }  // namespace

@@ -1,7 +1,7 @@
 // Certificates for servers and users of a cluster, signed by a CA of its own.
 // Texts in PEM; files are the caller's.
-#ifndef KV739_CLIENT_COMMAND_SECURITY_CERTIFICATES_H_
-#define KV739_CLIENT_COMMAND_SECURITY_CERTIFICATES_H_
+#ifndef KV739_KV_NET_CERTIFICATES_H_
+#define KV739_KV_NET_CERTIFICATES_H_
 
 #include <cstdint>
 #include <string>
@@ -10,7 +10,7 @@
 #include "absl/status/statusor.h"
 #include "kv/net/principal.h"
 
-namespace kv739::command {
+namespace kv739::pki {
 
 struct KeyPair {
   std::string certificate;
@@ -23,6 +23,7 @@ struct CertificateWish {
   std::vector<std::string> hosts;
   std::vector<Grant> grants;
   int days = 0;
+  int days_before = 0;  // it is valid that long before its issue, too
 };
 
 struct CertificateInfo {
@@ -44,6 +45,9 @@ std::vector<CertificateInfo> IssuersOf(const std::string& certificate,
 // cut and gets a hash of the whole, so that different names stay different.
 std::string CommonNameOf(const std::string& name);
 
+// Whether a certificate can name it: a host name or an IP address.
+bool IsHost(const std::string& host);
+
 absl::StatusOr<KeyPair> MakeCa(const std::string& name, int days);
 
 // In what follows, `ca.certificate` may be a bundle: the certificate that
@@ -56,6 +60,7 @@ absl::StatusOr<std::vector<CertificateInfo>> SigningChain(const KeyPair& ca);
 absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
                                         const CertificateWish& wish);
 // A new certificate with the subject, key, names and roles of `certificate`.
+// That of another CA is thereby cross-signed.
 // The caller must have checked that it trusts `certificate`.
 absl::StatusOr<std::string> Renew(const KeyPair& ca,
                                   const std::string& certificate, int days);
@@ -73,6 +78,6 @@ absl::StatusOr<bool> IsRevoked(const std::string& certificate,
 absl::StatusOr<std::string> ListsSignedBy(const std::string& bundle,
                                           const std::string& lists);
 
-}  // namespace kv739::command
+}  // namespace kv739::pki
 
-#endif  // KV739_CLIENT_COMMAND_SECURITY_CERTIFICATES_H_
+#endif  // KV739_KV_NET_CERTIFICATES_H_

@@ -1,4 +1,4 @@
-#include "client/command/security/certificates.h"
+#include "kv/net/certificates.h"
 
 #include <arpa/inet.h>
 #include <openssl/err.h>
@@ -20,7 +20,7 @@
 #include "kv/net/tls.h"
 #include "kv/net/x509.h"
 
-namespace kv739::command {
+namespace kv739::pki {
 namespace {
 
 constexpr long kDay = 24L * 60 * 60;
@@ -291,6 +291,8 @@ std::string CommonNameOf(const std::string& name) {
       absl::BytesToHexString(HashToken(name)).substr(0, kHashDigits));
 }
 
+bool IsHost(const std::string& host) { return !NameOf(host).empty(); }
+
 absl::StatusOr<std::vector<CertificateInfo>> SigningChain(const KeyPair& ca) {
   const absl::StatusOr<Signer> signer = ReadSigner(ca);
   if (!signer.ok()) return signer.status();
@@ -321,6 +323,7 @@ absl::StatusOr<KeyPair> MakeCertificate(const KeyPair& ca,
   auto certificate = Begin(wish.name, wish.days, key.get());
   if (!certificate.ok()) return certificate.status();
   X509* const made = certificate->get();
+  X509_gmtime_adj(X509_getm_notBefore(made), kBefore - wish.days_before * kDay);
   X509_set_issuer_name(made, X509_get_subject_name(signer->certificate()));
   std::vector<std::string> names;
   for (const std::string& host : wish.hosts) {
@@ -363,8 +366,9 @@ absl::StatusOr<std::string> Renew(const KeyPair& ca,
   X509_set_subject_name(made, X509_get_subject_name(old));
   X509_set_issuer_name(made, X509_get_subject_name(signer->certificate()));
   // Other extensions may describe the previous issuer.
-  for (const int kind : {NID_basic_constraints, NID_key_usage,
-                         NID_ext_key_usage, NID_subject_alt_name}) {
+  for (const int kind :
+       {NID_basic_constraints, NID_key_usage, NID_ext_key_usage,
+        NID_subject_alt_name, NID_subject_key_identifier}) {
     const int at = X509_get_ext_by_NID(old, kind, -1);
     if (at >= 0 && X509_add_ext(made, X509_get_ext(old, at), -1) != 1) {
       return Failed();
@@ -433,4 +437,4 @@ absl::StatusOr<std::string> ListsSignedBy(const std::string& bundle,
   return PemOf(*all);
 }
 
-}  // namespace kv739::command
+}  // namespace kv739::pki
