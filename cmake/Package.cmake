@@ -76,7 +76,7 @@ set(CPACK_DEBIAN_KV739_PACKAGE_RECOMMENDS ca-certificates)  # for S3
 set(CPACK_DEBIAN_KV739_PACKAGE_CONTROL_EXTRA ${package}/command/postinst ${package}/command/prerm)
 kv739_deb(kv739-server kv739-server database "sharded key-value server with Raft groups"
   "${about}\n.\nThe server kv739d and its service. Name the servers of the cluster in
-/etc/kv739/cluster.conf and start it."
+/etc/kv739/cluster.conf, put its cluster.pem beside that file, and start it."
   adduser)
 set(CPACK_DEBIAN_KV739-SERVER_PACKAGE_RECOMMENDS kv739)
 set(CPACK_DEBIAN_KV739-SERVER_PACKAGE_CONTROL_EXTRA

@@ -142,6 +142,8 @@ PROGRAM
 use() {
   say "Start the service"
   run "echo 'localhost:50051, localhost:50052, localhost:50053' >/etc/kv739/cluster.conf"
+  run 'kv739 cert cluster cluster.pem'
+  run 'install -g kv739 -m 640 cluster.pem /etc/kv739'
   serve
   run 'kv739 status'
   run 'kv739 put greeting hello'

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "kv/cluster/cluster_pem.h"
+#include "kv/net/watched_file.h"
 #include "server/os/bind_address.h"
 
 namespace kv739::server {
@@ -112,6 +113,9 @@ absl::StatusOr<Configuration> ChooseSecurity(const CommandLine& line,
   if (settings.tls_mode == "off") return found;
   if (settings.tls_ca.empty()) {
     if (!pem) return LacksCredentials(why, file);
+    // So that --print-settings notices wrong permissions before a restart.
+    const absl::Status readable = WatchedFile(pem->path).contents().status();
+    if (!readable.ok()) return readable;
     settings.tls_ca = pem->path;
   }
   settings.open_metrics = automatic;

@@ -19,7 +19,8 @@ groupSize: 5
 # Permanent: it is part of each server's name.
 clusterDomain: cluster.local
 
-# The Secret with ca.crt, tls.crt, tls.key and revoked.crl. Default: NAME-tls.
+# A Secret with cluster.pem, or with ca.crt, tls.crt, tls.key and revoked.crl. Default:
+# NAME-tls, which `helm install` creates if it is missing, and `helm uninstall` keeps.
 tlsSecret: ""
 # More names under which HTTP clients reach the servers, such as that of an Ingress.
 hostNames: []
@@ -74,7 +75,8 @@ backup:
     size: 50Gi
     className: ""
   # Options, such as --s3-endpoint=URL and --key-file=/etc/kv739/backup/key. A list replaces
-  # this one, and without --keep nothing is pruned.
+  # this one, and without --keep nothing is pruned. With encryption.secret, it needs --key-file or
+  # --plaintext.
   args: [--keep=7d]
   # A Secret with the encryption key or S3 credentials, mounted at /etc/kv739/backup.
   secret: ""
@@ -108,7 +110,8 @@ monitoring:
   serviceMonitor: false
   # The rules of config/alerts.yml, for the job of this ServiceMonitor.
   alerts: false
-  # The Secret with Prometheus's ca.crt, tls.crt and tls.key. Default: NAME-prometheus.
+  # Only with your own certificates: the Secret with Prometheus's ca.crt, tls.crt and
+  # tls.key. Default: NAME-prometheus.
   secret: ""
   # The labels by which your Prometheus selects both objects.
   labels: {}

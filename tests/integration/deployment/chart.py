@@ -1,11 +1,15 @@
 #!/usr/bin/python3
 """Checks what the Helm chart renders. chart_cluster.py runs it."""
 
+import base64
+import http.server
+import json
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
+import threading
 import unittest
 from pathlib import Path
 from typing import Any
@@ -40,6 +44,34 @@ def pod_settings(objects: dict[str, Any]) -> str:
     return downward_files(pod["metadata"], volume)["kv739d.yaml"]
 
 
+class Api(http.server.BaseHTTPRequestHandler):
+    """As much of Kubernetes as Helm's dry run needs. `secrets` has the entries by name."""
+
+    KINDS = {"": ("Secret", "Pod", "Service", "PersistentVolumeClaim"),
+             "apps": ("StatefulSet", "Deployment"), "policy": ("PodDisruptionBudget",),
+             "monitoring.coreos.com": ("ServiceMonitor",)}
+    secrets: dict[str, dict[str, str]] = {}
+
+    def do_GET(self) -> None:
+        path = self.path.partition("?")[0]
+        objects: dict[str, Any] = {"/version": {"gitVersion": "v1.34.0"},
+                                   "/api": {"versions": ["v1"]}, "/apis": {"groups": []}}
+        for group, kinds in self.KINDS.items():
+            version = {"groupVersion": f"{group}/v1".lstrip("/"), "version": "v1"}
+            objects[f"/apis/{group}/v1" if group else "/api/v1"] = version | {"resources": [
+                {"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in kinds]}
+            if group:
+                objects["/apis"]["groups"].append({"name": group, "versions": [version]})
+        objects["/api/v1/namespaces/prod/secrets"] = {"kind": "SecretList", "items": []}
+        for name, data in self.secrets.items():
+            objects[f"/api/v1/namespaces/prod/secrets/{name}"] = {"kind": "Secret", "data": data}
+        self.send_response_only(200 if path in objects else 404)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        if path in objects:
+            self.wfile.write(json.dumps(objects[path] | {"apiVersion": "v1"}).encode())
+
+
 class Chart(unittest.TestCase):
     def setUp(self) -> None:
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -48,8 +80,32 @@ class Chart(unittest.TestCase):
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
         return result.stdout
 
-    def render(self, values: str) -> dict[str, Any]:
-        return {item["kind"]: item for item in yaml.safe_load_all(self.output(helm(values)))}
+    def render(self, values: str, *options: str) -> dict[str, Any]:
+        text = self.output(helm(values, *options))
+        return {item["kind"]: item for item in yaml.safe_load_all(text)}
+
+    def test_only_the_first_installation_creates_credentials(self) -> None:
+        api = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Api))
+        threading.Thread(target=api.serve_forever).start()
+        self.addCleanup(api.shutdown)
+        live = ("--dry-run=server", "--disable-openapi-validation", "--kubeconfig=/dev/null",
+                f"--kube-apiserver=http://127.0.0.1:{api.server_port}")
+        monitored = "monitoring.serviceMonitor=true"
+        self.assertNotIn("Secret", self.render(monitored))
+        first = self.render(monitored, *live)
+        secret = first.pop("Secret")
+        self.assertEqual(secret["metadata"]["annotations"], {"helm.sh/hook": "pre-install"})
+        pem, ca = (base64.b64decode(secret["data"][name]) for name in ("cluster.pem", "ca.crt"))
+        self.assertIn(b"PRIVATE KEY", pem.removeprefix(ca))
+        self.assertNotIn(b"PRIVATE KEY", ca)
+        self.assertIn("tls.ca: /etc/kv739/tls/cluster.pem", pod_settings(first))
+        self.assertNotIn("scheme", first["ServiceMonitor"]["spec"]["endpoints"][0])
+        self.assertIn("does not exist", helm("", *live, "--is-upgrade").stderr)
+        self.assertIn("does not exist", helm("tlsSecret=mistyped", *live).stderr)
+        for data, expected in ((secret["data"], first), ({"tls.crt": "x"}, self.render(monitored))):
+            Api.secrets[secret["metadata"]["name"]] = data
+            self.assertEqual(self.render(monitored, *live), expected)
+            self.assertEqual(self.render(monitored, *live, "--is-upgrade"), expected)
 
     def test_plain_manifests_are_current(self) -> None:
         self.output(run(ROOT / "cmake/manifests.sh", self.home))
@@ -88,6 +144,7 @@ class Chart(unittest.TestCase):
             "restore.claim=shop-kv739-backup": "its own backup",
             "monitoring.alerts=true": "serviceMonitor",
             "userId=0": "userId",
+            "encryption.secret=s": "--plaintext",
             "encryption.oldKey=a": "needs encryption.secret",
             "encryption.secret=s,encryption.key=": "needs encryption.key",
             "encryption.secret=s,encryption.key=a/b": "key",
@@ -138,7 +195,8 @@ class Chart(unittest.TestCase):
         copy = Path(shutil.copytree(CHART, self.home / "chart"))
         for release in RELEASES:
             (copy / "values.yaml").write_text(self.released(release, "helm/kv739/values.yaml"))
-            for values in ("", "restore.claim=c", "encryption.secret=s,encryption.key=k",
+            for values in ("", "restore.claim=c",
+                           "encryption.secret=s,encryption.key=k,backup.args={--plaintext}",
                            "standby.url=s3://a/b,standby.args={--s3-endpoint=http://s3}",
                            "groupSize=3", "monitoring.serviceMonitor=true,monitoring.alerts=true"):
                 with self.subTest(release=release, values=values):
@@ -195,7 +253,7 @@ class Chart(unittest.TestCase):
             ",encryption.key=b,encryption.oldKey=a": {"key_file": "b", "old_key_file": "a"},
             ",encryption.key=,encryption.oldKey=a": {"old_key_file": "a"},
         }.items():
-            items = self.render("encryption.secret=keys" + values)
+            items = self.render("encryption.secret=keys,backup.args={--plaintext}" + values)
             self.assertEqual(
                 {name: path for name, path in yaml.safe_load(pod_settings(items)).items()
                  if name.startswith("encryption")},

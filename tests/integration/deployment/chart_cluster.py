@@ -47,7 +47,8 @@ class Site(Kubernetes):
         self.name = "kv739"
         self.acknowledged: list[str] = []
         self.numbers = itertools.count()
-        self.contexts: dict[str, ssl.SSLContext] = {}
+        self.token = ""
+        self.own_certificates = False
         Path("values.json").write_text(json.dumps(VALUES))
         Path("config").symlink_to(fixture.ROOT / "config")
 
@@ -85,33 +86,32 @@ class Site(Kubernetes):
         """Polls slowly, because a condition may cost a TLS handshake with every server."""
         return wait_for(what, lambda: condition() or time.sleep(3), PATIENCE_S)
 
-    def connect(self, port: int, user: str = "app", address: str = "") -> ssl.SSLSocket:
+    def connect(self, port: int, address: str = "", tls: bool = True) -> socket.socket:
         """By default, through the Service."""
-        if user not in self.contexts:
-            context = ssl.create_default_context(cafile="certs/ca.crt")
-            context.load_cert_chain(f"certs/{user}.crt", f"certs/{user}.key")
-            self.contexts[user] = context
         address = address or random.choice(self.endpoints.get(self.name, [""]))
         if not address:
             raise ConnectionRefusedError("the Service has no endpoint")
-        return self.contexts[user].wrap_socket(socket.create_connection((address, port), 30),
-                                               server_hostname=self.name)
+        connection = socket.create_connection((address, port), 30)
+        if not tls:
+            return connection
+        return ssl.create_default_context(cafile="ca.crt").wrap_socket(
+            connection, server_hostname=self.name)
 
     def http(self, method: str, path: str, body: str | None = None, port: int = 8080,
-             **how: str) -> tuple[int, str]:
+             address: str = "", tls: bool = True) -> tuple[int, str]:
         with contextlib.closing(http.client.HTTPConnection(self.name, port)) as connection:
-            connection.sock = self.connect(port, **how)
-            connection.request(method, path, body)
+            connection.sock = self.connect(port, address, tls)
+            connection.request(method, path, body,
+                               {"Authorization": f"Bearer {self.token}"} if tls else {})
             response = connection.getresponse()
             return response.status, response.read().decode()
 
     def metric(self, name: str, *addresses: str) -> list[float]:
-        """Scrapes as the ServiceMonitor says. By default, all servers that respond."""
+        """By default, of all servers that respond."""
         text = ""
         for address in addresses or self.endpoints[f"{self.name}-peers"]:
             with contextlib.suppress(OSError):
-                text += self.http("GET", "/metrics", None, 9090, user="prometheus",
-                                  address=address)[1]
+                text += self.http("GET", "/metrics", None, 9090, address, self.own_certificates)[1]
         return [float(value) for value in re.findall(rf"^{name}\b.* (\S+)$", text, re.MULTILINE)]
 
     @contextlib.contextmanager
@@ -119,7 +119,7 @@ class Site(Kubernetes):
         """Three clients write new keys, whose values are the keys. None retries a request."""
         failures = []
         library = ctypes.CDLL(os.environ["LIB739KV"])
-        config = f"dns://{PEERS}?ca=certs/ca.crt&cert=certs/app.crt&key=certs/app.key"
+        config = f"dns://{PEERS}?ca=ca.crt&token={self.token}"
         check(library.kv739_init(config.encode()) == 0, config)
 
         # Each returns an error, or nothing.
@@ -133,9 +133,11 @@ class Site(Kubernetes):
 
         def redis(key: str) -> object:
             with self.connect(6379) as connection:
-                connection.sendall(f"SET {key} {key}\r\n".encode())
-                reply = connection.recv(4096)
-                return reply != b"+OK\r\n" and repr(reply)
+                for command in (f"AUTH {self.token}", f"SET {key} {key}"):
+                    connection.sendall(f"{command}\r\n".encode())
+                    if (reply := connection.recv(4096)) != b"+OK\r\n":
+                        return repr(reply)
+                return None
 
         def write(client: Callable[[str], object]) -> None:
             key = f"{client.__name__}-{next(self.numbers)}"
@@ -174,12 +176,17 @@ class Site(Kubernetes):
 
 @contextlib.contextmanager
 def installed(network: Network, *install: str) -> Iterator[Site]:
-    """At the end, the cluster must be healthy and have every acknowledged write."""
+    """At the end, the cluster must be healthy and have every acknowledged write.
+
+    `install` has the commands for an earlier release, which needs the operator's certificates.
+    """
     site = Site(network)
+    site.own_certificates = bool(install)
     with repeating(site.sync, 1):
-        site.run(*commands("Certificates"), *commands("Monitor"),
+        site.run(*(commands("Certificates") if install else ["kubectl create namespace kv739"]),
                  "kubectl label namespace kv739 pod-security.kubernetes.io/enforce=restricted",
                  *(install or commands("Install")))
+        site.token = site.run(*commands("Connect")).strip()
         yield site
         site.check_keys()
 

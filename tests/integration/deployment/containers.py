@@ -120,9 +120,12 @@ class StatefulSet:
         for command in commands("Certificates"):
             if command.startswith("kv739 "):
                 subprocess.run(shlex.split(command), check=True, capture_output=True)
+            if VOLUMES["tls"]["secret"]["secretName"] not in command:
+                continue
             for key, file in re.findall(r"--from-file=(\S+)=(\S+)", command):
                 shutil.copy(file, f"tls/{key}")
                 Path("tls", key).chmod(VOLUMES["tls"]["secret"]["defaultMode"])
+        subprocess.run("kv739 cert user app --role writer --dir certs".split(), check=True)
         Path("settings").mkdir()
         for file in KUSTOMIZATION["configMapGenerator"][0]["files"]:
             # No Service needs the delay here.
@@ -272,7 +275,8 @@ def own_name(network: Network) -> None:
 
     def start(name: str, source: str, reason: str) -> Container:
         server = network.add(name)
-        server.start(["kv739d", source, f"--listen={name}:50051", f"--data={name}"], {})
+        server.start(["kv739d", source, f"--listen={name}:50051", f"--data={name}", "--insecure"],
+                     {})
         wait_for(reason, lambda: reason in request(server, "/readyz")[1])
         check(request(server, "/livez")[0] == 200, server.log())
         return server

@@ -22,9 +22,8 @@ from container_network import Network
 from fixture import wait_for
 
 SETTINGS = """\
-server.allow_remote_admin: true
+tls.mode: off
 redis.enabled: true
-redis.remote_writes: true
 raft.election_timeout_ticks: 100
 storage.wal_segment_bytes: 8MiB
 """

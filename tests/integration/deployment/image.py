@@ -8,6 +8,7 @@ The exit status is 77 without root or the programs of `./run install test image`
 import ctypes
 import json
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -25,7 +26,8 @@ STATE = fixture.ROOT / ".local/image"
 # STATE is mounted here, because podman limits the length of its paths and records them.
 STORE = "/var/lib/containers"
 FILES = fixture.ROOT / "config/containers"
-DATA, CLUSTER_FILE, SETTINGS = "/var/lib/kv739", "/etc/kv739/cluster.conf", "/etc/kv739/kv739d.yaml"
+DATA, CONFIG = "/var/lib/kv739", "/etc/kv739"
+CLUSTER_FILE, SETTINGS = f"{CONFIG}/cluster.conf", f"{CONFIG}/kv739d.yaml"
 CURL = {"Host": "localhost:8080"}
 CONSOLE = CURL | {"Origin": "http://localhost:8080", "Sec-Fetch-Site": "same-origin"}
 OTHER_SITE = CURL | {"Origin": "http://example.com", "Sec-Fetch-Site": "cross-site"}
@@ -121,10 +123,19 @@ class Running:
         wait_for(f"{self.container.name} is healthy", self.is_healthy)
         return self
 
+    def add_token(self) -> None:
+        self.token = self.run("kv739 token add me --role admin")
+        (self.container.cluster.home / "ca.crt").write_text(self.run(f"cat {CONFIG}/ca.crt"))
+
+    def request(self, path: str, headers: dict[str, str], **more: str) -> tuple[int, str]:
+        return request(self.container, path, tls=True,
+                       headers=headers | {"Authorization": f"Bearer {self.token}"}, **more)
+
     def redis(self, *command: str) -> str:
         """From the bridge's address, like a request through a published port."""
         return self.container.cluster.call(
-            ["redis-cli", "-h", self.container.address, *command]).stdout.strip()
+            ["redis-cli", "--tls", "--cacert", "ca.crt", "--pass", self.token,
+             "-h", self.container.address, *command]).stdout.strip()
 
     def kill(self) -> None:
         os.kill(self.pid(), signal.SIGKILL)
@@ -135,33 +146,40 @@ class Running:
         check(self.container.wait() == 0, self.container.log())
 
 
-def rejects(network: Network, image: Image, volumes: dict[str, Any], reason: str) -> None:
+def rejects(network: Network, image: Image, volumes: dict[str, Any], reason: str,
+            status: int = 3) -> None:
     def contents() -> dict[Path, bytes | bool]:
         return {path: path.is_file() and path.read_bytes()
                 for path in (network.cluster.home / volumes[DATA]).rglob("*")}
 
     before = contents()
     container = Running(network, image, "kv1", volumes).container
-    check(container.wait() == 3 and reason in container.log(), container.log())
+    check(container.wait() == status and reason in container.log(), container.log())
     check(contents() == before, "the volume has changed")
 
 
 def writes_through_published_ports(server: Running) -> None:
+    server.add_token()
+    check(request(server.container, "/v1/scan", tls=True, headers=CURL)[0] == 401, "no token")
     for headers, allowed in ((CURL, True), (CONSOLE, True), (OTHER_SITE, False)):
-        status, body = request(server.container, "/v1/kv/greeting", method="PUT", body="hello",
-                               headers=headers)
+        status, body = server.request("/v1/kv/greeting", headers, method="PUT", body="hello")
         check(200 <= status < 300 if allowed else status == 403, (headers, status, body))
-    check(request(server.container, "/v1/check", headers=CONSOLE)[0] == 200, "the console's check")
+    check(server.request("/v1/check", CONSOLE)[0] == 200, "the console's check")
     check(server.redis("eval", "return redis.call('incr', KEYS[1])", "1", "count") == "1", "incr")
 
 
 def has_the_writes(server: Running) -> None:
-    check(request(server.container, "/v1/kv/greeting", headers=CURL) == (200, "hello"), "get")
+    server.add_token()
+    check(server.request("/v1/kv/greeting", CURL) == (200, "hello"), "get")
     check(server.redis("get", "count") == "1", "the counter")
 
 
 def single_server(network: Network, image: Image) -> None:
-    volumes = {DATA: f"{image.name}-single"}
+    config = {CONFIG: f"{image.name}-config"}
+    volumes = {DATA: f"{image.name}-single"} | config
+    (create,) = re.findall(r"(?m)^docker run --rm -v config:/etc/kv739 kv739 (.*)",
+                           (fixture.ROOT / "docs/start/install.md").read_text())
+    check(Running(network, image, "once", config, *create.split()).container.wait() == 0, create)
     server = Running(network, image, "first", volumes).healthy()
     check(Path(f"/proc/{server.pid()}").stat().st_uid != 0, "the server runs as root")
     check("OK: single server" in server.run("kv739 status"), "status")
@@ -169,21 +187,18 @@ def single_server(network: Network, image: Image) -> None:
     server.kill()
 
     rejects(network, image, volumes | {CLUSTER_FILE: FILES / "cluster.conf"}, "a single server")
+    rejects(network, image, {DATA: volumes[DATA]}, "kv739 cert cluster", status=2)
 
     server = Running(network, image, "second", volumes).healthy()
     has_the_writes(server)
-    client = Running(network, image, "app", {}, *"kv739 -c second:50051 get greeting".split())
+    client = Running(network, image, "app", config,
+                     *"kv739 -c second:50051 get greeting".split())
     check(client.container.wait() == 0 and client.container.log() == "hello\n", "another container")
     server.stop()
 
-    # Mounted settings replace the open ones, even if they set nothing.
-    settings = network.cluster.home / "settings.yaml"
-    settings.write_text("# http.remote_writes: true\n")
-    settings.chmod(0o644)
-    server = Running(network, image, "third", volumes | {SETTINGS: settings}).healthy()
-    check(server.run("kv739 get greeting") == "hello", "get")
-    status, body = request(server.container, "/v1/kv/a", method="PUT", body="b", headers=CURL)
-    check(status == 403 and "http.remote_writes" in body, (status, body))
+    server = Running(network, image, "third", {DATA: volumes[DATA]}, "kv739-start", "--insecure")
+    check(request(server.healthy().container, "/v1/kv/greeting", headers=CURL) == (200, "hello"),
+          "get")
     server.stop()
 
     # Another command, as in the Helm chart.
@@ -205,11 +220,13 @@ def compose(network: Network, image: Image) -> None:
         service = services[name]
         volumes = {volume["target"]: (Path if volume["type"] == "bind" else str)(volume["source"])
                    for volume in service["volumes"]}
-        return Running(network, image, service["hostname"], volumes, *service["command"] or [])
+        return Running(network, image, service.get("hostname", name), volumes,
+                       *service["command"] or [])
 
-    names = [name for name in services if services[name]["image"] == image.name]
+    names = [name for name in services if "credentials" in services[name].get("depends_on", {})]
+    check(start("credentials").container.wait() == 0, "cluster.pem")
     first = start(names[0])
-    wait_for("the first server waits", lambda: request(first.container, "/readyz")[0] == 503)
+    wait_for("the first server waits", lambda: request(first.container, "/readyz", True)[0] == 503)
     check(not first.is_healthy(), "healthy without a majority")
     servers = {names[0]: first} | {name: start(name) for name in names[1:]}
     for server in servers.values():
@@ -219,7 +236,9 @@ def compose(network: Network, image: Image) -> None:
 
     first.kill()
     servers["kv2"].run("kv739 --timeout 60000 put missed yes")
-    rejects(network, image, {DATA: "kv1"}, "a member of cluster")
+    rejects(network, image, {DATA: "kv1", CONFIG: "config"}, "a member of cluster")
+    # As at every `docker compose up`. The servers must still accept each other.
+    check(start("credentials").container.wait() == 0, "cluster.pem")
     servers["kv1"] = start("kv1").healthy()
     servers["kv1"].run("kv739 status --wait")
     has_the_writes(servers["kv1"])

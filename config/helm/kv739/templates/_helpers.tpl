@@ -14,6 +14,31 @@ StatefulSet of config/kubernetes has that selector, and selectors are immutable.
 {{ required "image is not set: build config/containers/Dockerfile, push it, and pass --set image=NAME:TAG" .Values.image }}
 {{- end }}
 
+{{- define "kv739.tlsSecret" -}}
+{{ .Values.tlsSecret | default (print (include "kv739.name" .) "-tls") }}
+{{- end }}
+
+{{/*
+"true" if the Secret is missing and the chart creates it. `helm template` never does: it cannot
+see the Secret, and would replace it each time. For it, lookup returns not even an empty list.
+*/}}
+{{- define "kv739.createsSecret" -}}
+{{- $secret := include "kv739.tlsSecret" . }}
+{{- if and (not (lookup "v1" "Secret" .Release.Namespace $secret)) (lookup "v1" "Secret" .Release.Namespace "") }}
+{{- if or .Release.IsUpgrade .Values.tlsSecret }}
+{{- /* Servers with new credentials could not connect to the others. */}}
+{{- fail (print "the Secret " $secret " does not exist: create it with the cluster's cluster.pem or certificates") }}
+{{- end -}}
+true
+{{- end }}
+{{- end }}
+
+{{/* "true" if the Secret has a cluster.pem instead of certificates. */}}
+{{- define "kv739.hasClusterPem" -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "kv739.tlsSecret" .) }}
+{{- if or (dig "data" "cluster.pem" "" $secret) (include "kv739.createsSecret" .) }}true{{ end }}
+{{- end }}
+
 {{/* Fields of every pod. */}}
 {{- define "kv739.pod" -}}
 automountServiceAccountToken: false
@@ -54,16 +79,20 @@ securityContext:
   value: {{ include "kv739.name" . }}-peers.$(NAMESPACE).svc.{{ .Values.clusterDomain }}
 # For the command kv739, also in `kubectl exec`.
 - {name: KV739_CONFIG, value: "dns://$(PEERS):50051"}
+{{- if include "kv739.hasClusterPem" . }}
+- {name: KV739_CA, value: /etc/kv739/tls/cluster.pem}
+{{- else }}
 - {name: KV739_CA, value: /etc/kv739/tls/ca.crt}
 - {name: KV739_CERT, value: /etc/kv739/tls/tls.crt}
 - {name: KV739_KEY, value: /etc/kv739/tls/tls.key}
+{{- end }}
 {{- end }}
 
 {{/* Volumes of every pod. */}}
 {{- define "kv739.volumes" -}}
 - name: tls
   secret:
-    secretName: {{ .Values.tlsSecret | default (print (include "kv739.name" .) "-tls") | quote }}
+    secretName: {{ include "kv739.tlsSecret" . | quote }}
     defaultMode: 288  # 0440: a key that all users can read is rejected
 - name: tmp
   emptyDir: {}

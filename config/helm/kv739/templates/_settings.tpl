@@ -34,11 +34,15 @@ cluster.conf: |
   {{- end }}
 kv739d.yaml: |
   # Settings for all pods. config/kv739d.yaml documents them.
+  {{- if include "kv739.hasClusterPem" . }}
+  tls.ca: /etc/kv739/tls/cluster.pem
+  {{- else }}
   tls.mode: require
   tls.ca: /etc/kv739/tls/ca.crt
   tls.certificate: /etc/kv739/tls/tls.crt
   tls.key: /etc/kv739/tls/tls.key
   tls.revoked: /etc/kv739/tls/revoked.crl
+  {{- end }}
   {{- if and $encryption.secret $encryption.key }}
   encryption.key_file: /etc/kv739/encryption/{{ $encryption.key }}
   {{- end }}

@@ -1,4 +1,7 @@
 {{- if and .Values.backup.enabled (not (.Values.standby).url) }}
+{{- if and (.Values.encryption).secret (not (regexMatch "--key-file|--plaintext" (join " " .Values.backup.args))) }}
+{{- fail "with encryption.secret, the backup needs a key too: add --key-file=/etc/kv739/backup/key to backup.args and set backup.secret, or add --plaintext" }}
+{{- end }}
 {{- $name := print (include "kv739.name" .) "-backup" -}}
 apiVersion: apps/v1
 kind: Deployment

@@ -16,6 +16,7 @@ spec:
   endpoints:
     - port: metrics
       interval: 15s
+      {{- if not (include "kv739.hasClusterPem" .) }}
       scheme: https
       tlsConfig:
         serverName: {{ $name }}  # the certificate has no pod's name
@@ -24,6 +25,7 @@ spec:
         cert:
           secret: {name: {{ $secret }}, key: tls.crt}
         keySecret: {name: {{ $secret }}, key: tls.key}
+      {{- end }}
       relabelings:
         - {targetLabel: job, replacement: {{ $job }}}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
