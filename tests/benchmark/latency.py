@@ -31,7 +31,7 @@ def distant_cluster(options, groups):
     with fixture.Cluster(options.build) as cluster:
         lines = [f"{delay.REMOTE}:{20000 + n} resp={21000 + n}" for n in range(5)]
         cluster.configure(lines, groups)
-        cluster.settings.write_text(f"server.bind: {delay.LOCAL}\nredis.remote_writes: true\n")
+        cluster.settings.write_text(f"server.bind: {delay.LOCAL}\ntls.mode: off\n")
         cluster.start()
         yield cluster
 

@@ -113,7 +113,7 @@ class Curve:
             seconds = (self.options.warmup or MAX_WARMUP_S) + self.options.seconds
             mib = min(self.options.disk * seconds, 512) if self.bottleneck == "disk" else 0
             settings += f"\nstorage.wal_segment_bytes: {max(math.ceil(mib), 16)}MiB"
-        return f"{settings}\nredis.remote_writes: true\nserver.allow_remote_admin: true\n"
+        return f"{settings}\ntls.mode: off\n"
 
     @contextlib.contextmanager
     def new_cluster(self):

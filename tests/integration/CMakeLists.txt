@@ -171,9 +171,10 @@ function(kv739_hosts_test name labels timeout case)
     COST 60 SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endfunction()
 kv739_hosts_test("" integration 400 Life.test_one_server_on_each_host)
-kv739_hosts_test(_readme integration 200 Readme)
+kv739_hosts_test(_pages integration 300 Pages)
+kv739_hosts_test(_closing integration 400 Closing)
 kv739_hosts_test(_rules integration 400 Rules)
-kv739_hosts_test(_tls "integration;long" 600 Life.test_tls)
+kv739_hosts_test(_own_certificates "integration;long" 600 Life.test_own_certificates)
 kv739_hosts_test(_three_each "integration;long" 1800 Life.test_three_servers_on_each_host)
 
 # The adapters of clients/interfaces.py for C and C++.

@@ -254,13 +254,12 @@ class WithTls(Case):
         self.assertEqual(other.call("SCRIPT", "KILL"), OK)
         self.assert_error(reader.read(), "Script killed by user")
 
-    def test_allowed_behind_a_proxy(self) -> None:
+    def test_allowed(self) -> None:
         self.make_certificates()
-        self.start(TLS % "allow" + "redis: {timeout_ms: 30000, trust_local: false}\n")
-        self.assertEqual(self.connect_tls("op").call("SET", "k", "v"), OK)
+        self.start(TLS % "allow" + "redis: {timeout_ms: 30000}\n")
         for client in (self.connect(), self.connect_tls()):
-            self.assertEqual(client.call("GET", "k"), b"v")
-            self.assert_error(client.call("DEL", "k"), "^NOPERM .*redis.remote_writes")
+            self.assertEqual(client.call("SET", "k", "v"), OK)
+        self.assert_error(self.connect_tls("ann").call("DEL", "k"), "^NOPERM")
 
 
 if __name__ == "__main__":

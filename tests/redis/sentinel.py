@@ -25,15 +25,11 @@ HOSTS = ["10.75.0.1", "10.75.0.2", "10.75.0.3"]
 SOURCES = Path(__file__).resolve().parent / "sentinel_clients"
 FAILOVER_S = 15
 SETTINGS = servers.SMALL_STORAGE + """\
-redis: {sentinel: true, sentinel_names: [mymaster, orders], remote_writes: true}
-server.allow_remote_admin: true
+redis: {sentinel: true, sentinel_names: [mymaster, orders]}
 raft.election_timeout_ticks: 50
 """
 # As in the Helm chart, with a shorter delay.
-TLS = """\
-tls: {mode: require, ca: ca.crt, certificate: 10.75.0.1.crt, key: 10.75.0.1.key}
-server.stop_delay_ms: 3000
-"""
+TLS = "server.stop_delay_ms: 3000\n"
 
 Client = subprocess.Popen[str]
 
@@ -51,7 +47,7 @@ class OnHosts(fixture.Case):
     def setUp(self) -> None:
         cluster = self.cluster
         cluster.configure([f"{host}:50051 resp=6379" for host in HOSTS])
-        cluster.settings.write_text(SETTINGS + TLS * self.tls)
+        cluster.settings.write_text(SETTINGS + (TLS if self.tls else "tls.mode: off\n"))
         self.ip(None, "link add br0 type bridge", "address add 10.75.0.254/24 dev br0",
                 "link set br0 up")
         self.networks: dict[str, int] = {}
@@ -62,10 +58,7 @@ class OnHosts(fixture.Case):
                     f"link set to{host} master br0 up")
             self.ip(host, "link set lo up", f"address add {host}/24 dev eth0", "link set eth0 up")
         if self.tls:
-            for words in (["ca"], ["server", *HOSTS], ["user", "op", "--role", "admin"]):
-                cluster.kv739("cert", *words, "--dir", ".")
-            cluster.environment |= {"KV739_CA": "ca.crt", "KV739_CERT": "op.crt",
-                                    "KV739_KEY": "op.key"}
+            cluster.kv739("cert", "cluster", "cluster.pem", "--write-ca", "ca.crt")
         for host in HOSTS:
             self.launch(host)
         cluster.wait_until_ready()

@@ -38,20 +38,15 @@ class ConsoleCase(fixture.Case):
 
     def start_with_tls(self) -> None:
         """Starts the servers, and follows the manual's steps for signing in from another host."""
-        self.shell(f"kv739 cert ca --dir .; kv739 cert server {SERVERS_HOST} --dir .;"
-                   " kv739 cert user admin --role admin --dir .")
-        with self.cluster.settings.open("a") as settings:
-            settings.write(f"tls: {{mode: require, ca: ca.crt, certificate: {SERVERS_HOST}.crt,"
-                           f" key: {SERVERS_HOST}.key}}\n")
-        self.cluster.environment |= {"KV739_CA": "ca.crt", "KV739_CERT": "admin.crt",
-                                     "KV739_KEY": "admin.key", "NODE_EXTRA_CA_CERTS": "ca.crt"}
-        self.redis += ["--tls", "--cacert", "ca.crt", "--cert", "admin.crt", "--key", "admin.key"]
+        self.shell("kv739 cert cluster cluster.pem")
         self.cluster.start()
 
         steps = PAGE.read_text().split("### From another host")[1]
         add_token, trust_ca = re.findall(r"(?s)```sh\n(.*?)```", steps)
         self.sign_in = ["operator", self.shell(add_token).strip()]
         self.shell(trust_ca)
+        self.cluster.environment["NODE_EXTRA_CA_CERTS"] = "ca.crt"
+        self.redis += ["--tls", "--cacert", "ca.crt", "--pass", self.sign_in[1]]
         url = re.findall(r"`(https://\S+)/`", steps)[0]
         self.url = url.replace("db1.example.com", SERVERS_HOST)
 
@@ -85,6 +80,8 @@ class ConsoleCase(fixture.Case):
 class SameHost(ConsoleCase):
     def test_without_tls(self) -> None:
         self.need("chromedriver")
+        with self.cluster.settings.open("a") as settings:
+            settings.write("tls.mode: off\n")
         self.cluster.start()
         self.use_console("")
 

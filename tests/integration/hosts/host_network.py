@@ -1,6 +1,6 @@
-"""Hosts that share only a network. Each has its own name, processes, /etc, /run and /var/lib.
+"""Hosts that share only a network. Each has its own name, processes, and directories that change.
 
-They have the installed programs, and run the service with the command line of its unit.
+They have the installed programs, and run a service with the command line of its unit.
 """
 
 import os
@@ -13,12 +13,15 @@ from pathlib import Path
 
 import fixture
 
-UNIT = (fixture.ROOT / "config/kv739d.service").read_text()
 CLIENT = "app"
+# The users of the packages are other names of the test's user.
+USERS = ("root", "kv739", "kv739-backup")
 
 
-def unit_value(name: str) -> str:
-    return re.findall(rf"^{name}=-?(.*)$", UNIT, re.MULTILINE)[0]
+def unit_value(name: str, unit: str = "kv739d") -> str:
+    template, at, instance = unit.partition("@")
+    text = (fixture.ROOT / f"config/{template}{at}.service").read_text().replace("%i", instance)
+    return re.findall(rf"^{name}=-?(.*)$", text, re.MULTILINE)[0]
 
 
 def address_of(name: str) -> str:
@@ -28,11 +31,14 @@ def address_of(name: str) -> str:
 class Host:
     def __init__(self, site: "Site", name: str) -> None:
         self.site, self.name, self.root = site, name, site.home / name
-        for directory in ("etc/kv739", "run", "lib/kv739"):
+        self.home = self.root / "home"  # where its commands run
+        for directory in ("etc/kv739", "run", "lib/kv739", "backups", "home"):
             (self.root / directory).mkdir(parents=True)
         # Debian gives a host's own name a loopback address.
         self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {name}\n" + "".join(
             f"{address_of(other)} {other}\n" for other in site.names if other != name))
+        self.write("/etc/passwd", "".join(f"{user}:x:0:0::/:/bin/sh\n" for user in USERS))
+        self.write("/etc/group", "".join(f"{user}:x:0:\n" for user in USERS))
         self.write("/etc/resolv.conf", "nameserver 127.0.0.1\n")
         self.write("/etc/kv739/kv739d.yaml",
                    (fixture.ROOT / "cmake/package/kv739d.yaml").read_text())
@@ -42,8 +48,8 @@ class Host:
             ["unshare", "-nmupf", "--kill-child", "--mount-proc", "sh", "-ec",
              f"cd {self.root}; hostname {name};"
              " mount -t overlay -o lowerdir=/etc,upperdir=upper,workdir=work overlay /etc;"
-             " mount --bind run /run; mount --bind lib /var/lib; echo booted;"
-             " while :; do sleep 3600; done"], name)
+             " mount --bind run /run; mount --bind lib /var/lib;"
+             " mount --bind backups /var/backups; echo booted; while :; do sleep 3600; done"], name)
         fixture.wait_for("a host", lambda: holder.poll() is not None or holder.output())
         if "booted" not in holder.output():
             print(f"skipped: this machine cannot make the namespaces of a host: {holder.output()}")
@@ -62,19 +68,25 @@ class Host:
 
     def command(self, script: str) -> list[str]:
         return ["nsenter", "-t", str(self.init), "-n", "-m", "-u", "-p", "sh", "-ec",
-                f"cd {self.site.home}; {script}"]
+                f"cd {self.home}; {script}"]
 
     def run(self, script: str, may_fail: bool = False) -> subprocess.CompletedProcess[str]:
         result = self.site.call(self.command(script), stderr=subprocess.STDOUT)
         fixture.check(may_fail or result.returncode == 0, result)
         return result
 
-    def start_service(self) -> None:
-        variables = unit_value("EnvironmentFile")
-        command = unit_value("ExecStart").replace("/usr/", f"{self.site.prefix}/")
-        self.service = self.site.spawn(self.command(
-            f"set -a; {unit_value('Environment')}; ! test -e {variables} || . {variables};"
-            f" exec {command}"), f"{self.name}-service")
+    def start_unit(self, unit: str, programs: Path | None = None) -> fixture.Process:
+        variables = unit_value("EnvironmentFile", unit)
+        directory = programs or self.site.prefix / "bin"
+        command = unit_value("ExecStart", unit).replace("/usr/bin/", f"{directory}/")
+        # Unlike the shell, systemd takes the rest of a line as the value.
+        return self.site.spawn(self.command(
+            f"set -a; {unit_value('Environment', unit)}; ! test -e {variables} ||"
+            f""" eval "$(sed -E 's/=(.*)/="\\1"/' {variables})"; exec {command}"""),
+            f"{self.name}-{unit}")
+
+    def start_service(self, programs: Path | None = None) -> None:
+        self.service = self.start_unit("kv739d", programs)
 
     def stop_service(self) -> int:
         (main,) = fixture.children_of(self.service.pid)
@@ -109,6 +121,11 @@ class Site(fixture.Sandbox):
 
     def ip(self, *commands: str) -> None:
         self.call(["ip", "-batch", "-"], "\n".join(commands) + "\n").check_returncode()
+
+    def mock(self, name: str, script: str) -> None:
+        """Replaces a program on all hosts."""
+        (self.prefix / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
+        (self.prefix / "bin" / name).chmod(0o755)
 
     def host_of(self, server: str) -> Host:
         return self.hosts[server.split(":")[0]]

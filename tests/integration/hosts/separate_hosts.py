@@ -1,63 +1,77 @@
 #!/usr/bin/python3
 """The acceptance test: the whole life of a cluster whose servers and client have separate hosts.
 
-The hosts follow the recipe of docs/start/install.md, and all other settings have their defaults.
-The case Readme types the shorter block of the README instead.
+The hosts follow the README's block, and have no settings. KV739_OTHER_BUILD may name the build of
+the previous release, from which the case Closing then upgrades.
 """
 
 import json
+import os
 import re
 import select
+import shutil
 import subprocess
 import time
 import unittest
+from pathlib import Path
 from typing import Any
 
 import fixture
-from host_network import Host, Site, address_of, unit_value
+from host_network import CLIENT, Host, Site, address_of, unit_value
 
 CLUSTER_FILE = "/etc/kv739/cluster.conf"
 SETTINGS = "/etc/kv739/kv739d.yaml"
-VARIABLES = "/etc/kv739/kv739d.env"
-SCRAPE = ("python3 -c 'import sys, ssl, urllib.request as u;"
-          " print(u.build_opener(u.ProxyHandler({}),"
-          " u.HTTPSHandler(context=ssl.create_default_context(cafile=sys.argv[2] or None)))"
-          ".open(u.Request(sys.argv[1], headers={\"Authorization\": \"Bearer \" + sys.argv[3]}))"
-          ".read().decode())'")
+SERVERS = ["db1:50051", "db2:50051", "db3:50051"]
+CURL = "curl --silent --noproxy '*' --max-time 30"
 
 
-def recipe() -> str:
-    """The manual's commands for each host of a cluster, without the one for systemd."""
-    page = (fixture.ROOT / "docs/start/install.md").read_text()
-    (block,) = (one for one in re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
-                if "systemctl start kv739d" in one)
-    return block.replace("systemctl start kv739d", "")
+def steps(page: str) -> list[tuple[list[str], str]]:
+    """The hosts and commands below each comment "# On HOSTS:" of a page."""
+    text = (fixture.ROOT / page).read_text().replace("vault", CLIENT)
+    return [(re.split(", | and ", hosts), commands) for hosts, commands
+            in re.findall(r"(?ms)^# On ([^\n]*):\n(.*?)(?=^# On |^```)", text)]
+
+
+def readme_command(start: str) -> str:
+    (line,) = (line for _, commands in steps("README.md") for line in commands.splitlines()
+               if line.startswith(start))
+    return line
 
 
 class HostsCase(unittest.TestCase):
     def run(self, result: Any = None) -> None:
         fixture.enter_private_network(required=True)
         with Site(fixture.OPTIONS.build, self.HOSTS) as self.site:
-            self.tls = False
+            self.own_certificates = False
             self.token = ""
             super().run(result)
             if any(test is self for test, _ in result.failures + result.errors):
                 self.site.print_logs()
 
-    def use_tls(self) -> None:
-        self.tls = True
+    def use_own_certificates(self) -> None:
+        self.own_certificates = True
         self.site.kv739("cert", "ca", "--dir", "certs")
         self.site.kv739("cert", "user", "ann", "--role", "admin", "--dir", "certs")
-        certs = self.site.home / "certs"
+        certs = self.site.app.home / "certs"
         self.site.environment |= {"KV739_CA": f"{certs}/ca.crt", "KV739_CERT": f"{certs}/ann.crt",
                                   "KV739_KEY": f"{certs}/ann.key"}
 
+    def install_pem(self, host: Host) -> None:
+        """Copies the file from the client's directory, where it is made at the first call."""
+        pem = self.site.app.home / "cluster.pem"
+        if not pem.exists():
+            self.site.app.run(readme_command("kv739 cert "))
+        if host is not self.site.app:
+            shutil.copy(pem, host.home)
+        host.run(readme_command("install "))
+
     def set_up(self, host: Host, servers: list[str]) -> None:
-        host.run(recipe())
-        host.write(CLUSTER_FILE, "\n".join(["hash_tags=on", *servers]) + "\n")
-        if self.tls and host is not self.site.app:
+        host.write(CLUSTER_FILE, "\n".join(servers) + "\n")
+        if not self.own_certificates:
+            self.install_pem(host)
+        elif host is not self.site.app:
             self.site.kv739("cert", "server", host.name, "--dir", "certs")
-            certs = self.site.home / "certs"
+            certs = self.site.app.home / "certs"
             host.write(SETTINGS, f"tls: {{mode: require, ca: {certs}/ca.crt, certificate: "
                                  f"{certs}/{host.name}.crt, key: {certs}/{host.name}.key}}\n")
 
@@ -86,27 +100,25 @@ class HostsCase(unittest.TestCase):
                 if ":" in line]
 
     def scrape(self, host: Host) -> str:
-        url = f"{'https' if self.tls else 'http'}://{host.name}:9090/metrics"
-        return self.site.app.run(f"{SCRAPE} {url} \"$KV739_CA\" '{self.token}'").stdout
+        url = f"{host.name}:9090/metrics"
+        if self.own_certificates:
+            url = f"--cacert $KV739_CA --oauth2-bearer {self.token} https://{url}"
+        return self.site.app.run(f"{CURL} {url}").stdout
 
     def add_token(self, name: str, role: str) -> str:
         return json.loads(self.site.kv739("--json", "token", "add", name, "--role", role)
                           .stdout)["token"]
 
-
-class Life(HostsCase):
-    HOSTS = 10
-
-    def start_program(self) -> None:
-        prefix = self.site.prefix
-        source = fixture.ROOT / "tests/integration/hosts/separate_hosts_program.c"
+    def start_program(self, variables: str = "") -> None:
         self.site.app.run(
-            f"cc -Wall -Wextra -Werror {source}"
-            f" -o program -pthread -I{prefix}/include -L$LD_LIBRARY_PATH -l739kv")
+            "test -e program || cc -Wall -Wextra -Werror -o program -pthread"
+            f" {Path(__file__).resolve().with_name('separate_hosts_program.c')}"
+            f" -I{self.site.prefix}/include -L$LD_LIBRARY_PATH -l739kv")
         self.program = subprocess.Popen(
-            self.site.app.command(f"exec ./program {CLUSTER_FILE}"), env=self.site.environment,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
-        self.addCleanup(self.program.communicate)
+            self.site.app.command(f"exec env {variables} ./program {CLUSTER_FILE}"),
+            env=self.site.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+            bufsize=1)
+        self.addCleanup(self.program.__exit__, None, None, None)
 
     def call(self, verb: str, server: str = "-", flag: int = 0) -> None:
         began = time.monotonic()
@@ -115,12 +127,16 @@ class Life(HostsCase):
         self.assertEqual(self.program.stdout.readline().strip(), "0", (verb, server))
         print(f"{verb} {server} {flag}: {time.monotonic() - began:.1f} s", flush=True)
 
+
+class Life(HostsCase):
+    HOSTS = 10
+
     def live(self, per_host: int) -> None:
         site = self.site
         old, new = ([f"db{host}:{50051 + n}" for host in hosts for n in range(per_host)]
                     for hosts in (range(1, 6), range(6, 11)))
         self.start_cluster(self.set_up_all(old))
-        if self.tls:
+        if self.own_certificates:
             self.token = self.add_token("prometheus", "reader")
         self.start_program()
         self.call("round")
@@ -187,16 +203,16 @@ class Life(HostsCase):
     def test_one_server_on_each_host(self) -> None:
         self.live(1)
 
-    def test_tls(self) -> None:
-        self.use_tls()
+    def test_own_certificates(self) -> None:
+        self.use_own_certificates()
         self.live(1)
 
     def test_three_servers_on_each_host(self) -> None:
         self.live(3)
 
 
-class Readme(HostsCase):
-    """Types the README's block for three hosts. The hosts have neither apt nor systemd, so:
+class Pages(HostsCase):
+    """Types the manual's blocks for three hosts. The hosts have neither apt nor systemd, so:
 
     - `apt install` only checks the names of the packages and their dependencies. The programs come
       from `cmake --install`, and the settings file is the package's. cmake/package/try.sh
@@ -205,7 +221,7 @@ class Readme(HostsCase):
       the test's user and without the unit's sandbox.
     """
 
-    HOSTS = 3
+    HOSTS = 4
 
     def check_packages(self, files: list[str]) -> None:
         definitions = (fixture.ROOT / "cmake/Package.cmake").read_text()
@@ -214,38 +230,206 @@ class Readme(HostsCase):
                  for name, rest in re.findall(r"(?ms)^kv739_deb\(\S+ (\S+) (.*?)\)$", definitions)}
         names = {file.removeprefix("./").removesuffix("_*.deb") for file in files}
         self.assertCountEqual(files, [f"./{name}_*.deb" for name in names])
-        self.assertLessEqual({"kv739-server", "kv739"}, names)
+        self.assertIn("kv739", names)
         for name in names:
             self.assertLessEqual(needs[name], names, name)
 
-    def type(self, host: Host, commands: str) -> None:
+    def type(self, host: Host, commands: str) -> str:
+        script = ""
         for command in commands.splitlines():
             if command.startswith("apt install "):
                 self.check_packages(command.split()[2:])
-            elif command == "systemctl start --no-block kv739d":
-                host.run(f"test -e {unit_value('ConditionPathExists')}")
-                host.start_service()
-            else:
+            elif not command.startswith("systemctl "):
                 self.assertNotRegex(command, r"\b(apt|apt-get|dpkg|systemctl)\b")
-                host.run(command)
+                script += command.replace("/usr/", f"{self.site.prefix}/") + "\n"
+        output = host.run(script).stdout
+        if commands.endswith("systemctl start --no-block kv739d\n"):
+            host.run(f"test -e {unit_value('ConditionPathExists')}")
+            host.start_service()
+        elif commands.endswith("systemctl enable --now kv739-backup@main\n"):
+            host.start_unit("kv739-backup@main").says("restore point")
+        else:
+            self.assertNotIn("systemctl", commands)
+        return output
 
-    def test_from_the_packages_to_a_put(self) -> None:
-        ((on_each, on_one),) = re.findall(
-            r"```sh\n# On each host:\n(.*?)# Then on any one of them:\n(.*?)```",
-            (fixture.ROOT / "README.md").read_text(), re.DOTALL)
-        db1, db2, db3 = (self.site.hosts[f"db{n}"] for n in (1, 2, 3))
-        for host in (db1, db2, db3):
-            self.type(host, on_each)
-        self.type(db3, on_one)
+    def follow(self, page: str) -> str:
+        """Returns the output of the last step."""
+        self.site.mock("scp", 'for to; do :; done; while [ $# -gt 1 ]; do'
+                       f' cp "$1" "{self.site.home}/${{to%:}}/home" || exit; shift; done')
+        return [self.type(self.site.hosts[name], commands)
+                for names, commands in steps(page) for name in names][-1]
+
+    def try_every_port(self, stranger: Host, server: Host) -> list[int]:
+        """Only metrics and probes may respond. Returns the ports."""
+        ports = {int(port) for port in re.findall(
+            r"(?m)^\S+ +\d+ +\d+ +\S+:(\d+) ", server.run("ss -Hltn").stdout)}
+        for port in ports:
+            address = f"{server.name}:{port}"
+            curl = f"{CURL} --insecure --output /dev/null --write-out '%{{http_code}}\\n'"
+            codes = stranger.run("; ".join(
+                f"{curl} -X {method} {scheme}://{address}{path} || true"
+                for scheme in ("http", "https") for method in ("GET", "DELETE")
+                for path in ("/v1/kv/greeting", "/v1/scan", "/v1/status"))).stdout.split()
+            self.assertEqual(len(codes), 12)
+            self.assertLessEqual(set(codes), {"000", "400", "401", "403", "404", "405"}, address)
+            # Without TLS, with the public CA, and with the file of another cluster.
+            for options in ("", "--ca ca.crt", "--ca other.pem"):
+                kv739 = f"kv739 -c {address} --timeout 500 {options}"
+                result = stranger.run(
+                    f"for verb in 'get greeting' 'del greeting' 'server kill {address}'; do"
+                    f" ({kv739} $verb && echo SUCCEEDED) & done; wait")
+                self.assertNotRegex(result.stdout, "SUCCEEDED|hello", (address, options))
+        return sorted(ports)
+
+    def test_the_readme_and_a_stranger(self) -> None:
+        self.follow("README.md")
+        db1, db2, db3, stranger = (self.site.hosts[f"db{n}"] for n in (1, 2, 3, 4))
+        db1.run(f"kv739 cert cluster cluster.pem --write-ca {stranger.home}/ca.crt")
+        stranger.run("kv739 cert cluster other.pem")
+        self.assertEqual(self.try_every_port(stranger, db1), [8080, 9090, 50051])
+        self.assertIn("raft_node_health 1", stranger.run(f"{CURL} db1:9090/metrics").stdout)
+        stranger.run(f"{CURL} --fail db1:9090/readyz; {CURL} --fail -k https://db1:8080/readyz")
+
+        join = "exec kv739d --join --peers db1:50051 --listen db4:50051 --data data"
+        result = stranger.run(join, may_fail=True)
+        self.assertEqual(result.returncode, 2, result)
+        self.assertIn("kv739 cert cluster", result.stdout)
+        self.assertFalse((stranger.home / "data").exists())
+        joiner = self.site.spawn(stranger.command(f"{join} --insecure")).says("TLS")
+        self.assertNotIn("db4", db1.run("kv739 member file").stdout)
+        joiner.kill_with_children()
+
+        db1.run("kv739 server stop db3:50051")
+        db3.service.says("waiting for a start request")
+        self.assertEqual(self.try_every_port(stranger, db3), [60051])
+        for options in ("", "--ca ca.crt", "--ca other.pem"):
+            start = f"kv739 -c {','.join(SERVERS)} --timeout 1000 {options} server start db3:50051"
+            self.assertNotEqual(stranger.run(start, may_fail=True).returncode, 0)
+        self.assertEqual(db3.service.output().count("Started server"), 1)
+
         # The README promises that the cluster survives the loss of a host.
         db3.lose_power()
         for host in (db1, db2):
             self.assertEqual(host.run("kv739 get greeting").stdout.strip(), "hello")
 
+    def test_from_the_packages_to_a_backup(self) -> None:
+        self.assertEqual(self.follow("docs/start/cluster.md"), "hello")
+        saved = self.site.kv739("export", "--from", "/var/backups/kv739/main")
+        self.assertIn("hello", saved.stdout)
+
+
+class Closing(HostsCase):
+    """Follows the changelog's steps for an open cluster, and then replaces its cluster.pem."""
+
+    HOSTS = 3
+
+    def upgrade_package(self, host: Host) -> str:
+        """Runs the package's script. Its output has "restart" in place of a restart."""
+        (main,) = fixture.children_of(host.service.pid)
+        pid = re.findall(r"NSpid:.*\s(\d+)\n", Path(f"/proc/{main}/status").read_text())[0]
+        for name, script in {"adduser": "", "deb-systemd-helper": "", "systemctl": f"echo {pid}",
+                             "runuser": 'shift 3; exec "$@"',
+                             "deb-systemd-invoke": 'echo "$1" >&2'}.items():
+            self.site.mock(name, script)
+        host.write("postinst", (fixture.ROOT / "cmake/package/postinst").read_text()
+                   .replace("/usr/bin/", f"{self.site.prefix}/bin/"))
+        return host.run("mkdir -p /run/systemd/system; sh postinst configure 0.6.0").stdout
+
+    def keeps_running(self, host: Host, reason: str) -> None:
+        output = self.upgrade_package(host)
+        self.assertRegex(output, f"(?s){reason}.*keeps running")
+        self.assertNotIn("restart", output.splitlines())
+
+    def restart(self, hosts: list[Host], settings: str) -> None:
+        for host in hosts:
+            host.write(SETTINGS, settings)
+            self.assertEqual(self.upgrade_package(host), "restart\n")
+            self.assertEqual(host.stop_service(), 0)
+            self.start_cluster([host])
+            self.call("round")
+
+    def connections(self) -> set[str]:
+        return set(re.findall(r"(\S+) +\S+:50051", self.site.app.run(
+            "ss -Htn state established").stdout))
+
+    def accepted(self, server: str, pem: str) -> bool:
+        return self.site.kv739("-c", server, "--ca", pem, "--timeout", "1000", "token", "list",
+                               may_fail=True).returncode == 0
+
+    def close(self, hosts: list[Host]) -> None:
+        site, old = self.site, os.environ.get("KV739_OTHER_BUILD")
+        site.app.write(CLUSTER_FILE, "\n".join(SERVERS))
+        for host in hosts:
+            host.write(CLUSTER_FILE, "\n".join(SERVERS))
+            host.write(SETTINGS, "" if old else "tls.mode: off\n")
+            host.start_service(Path(old, "server") if old else None)
+        self.wait_until_healthy()
+        self.start_program(f"LD_LIBRARY_PATH={old}/client" if old else "")
+        self.call("round")
+
+        hosts[0].write(SETTINGS, "")
+        self.keeps_running(hosts[0], "kv739 cert cluster")
+        for host in hosts:
+            self.install_pem(host)
+        hosts[0].write(SETTINGS, "server.allow_remote_admin: true\n")
+        self.keeps_running(hosts[0], "allow_remote_admin")
+        hosts[0].run(f"echo >{SETTINGS}; chmod o+r /etc/kv739/cluster.pem")
+        self.keeps_running(hosts[0], "readable by every user")
+        self.install_pem(hosts[0])
+
+        site.environment |= {"KV739_TLS": "prefer", "KV739_CA": "cluster.pem"}
+        self.restart(hosts, "tls.mode: allow\n")
+        del site.environment["KV739_TLS"], site.environment["KV739_CA"]
+        self.call("failures")
+        self.program.communicate()
+
+        self.install_pem(site.app)
+        self.start_program()
+        self.call("round")
+        self.restart(hosts, "")
+        self.assertIn("TLS", site.kv739("-c", "db1:50051?tls=off", "--timeout", "1000", "get", "k",
+                                        may_fail=True).stdout)
+
+    def replace_pem(self, hosts: list[Host]) -> None:
+        app = self.site.app
+        rotate, retire = re.findall(r"`(kv739 cert cluster cluster.pem --.*?)`",
+                                    (fixture.ROOT / "docs/operating/security.md").read_text())
+        token = self.add_token("shop", "reader")
+        app.run(f"cp cluster.pem leaked.pem; {rotate}")
+        app.run("cp cluster.pem new.pem; kv739 cert cluster new.pem --retire-old")
+        before = self.connections()
+        self.install_pem(app)
+        fixture.wait_for("the program's reload", lambda: not before & self.connections())
+        for host, server in zip(hosts, SERVERS):
+            self.install_pem(host)
+            fixture.wait_for("a server's reload", lambda: self.accepted(server, "new.pem"))
+            self.assertTrue(self.accepted(server, "leaked.pem"))
+            self.call("round")
+
+        app.run(retire)
+        for host, server in zip(hosts, SERVERS):
+            self.install_pem(host)
+            # This caller trusts the new CA, so it is the server that rejects it.
+            app.run("cat leaked.pem ca.crt >thief.pem; chmod 600 thief.pem")
+            fixture.wait_for("a server's reload", lambda: not self.accepted(server, "thief.pem"))
+            self.assertFalse(self.accepted(server, "leaked.pem"))
+            self.assertTrue(self.accepted(server, "new.pem"))
+            app.run(f"{CURL} --fail --cacert ca.crt --oauth2-bearer {token}"
+                    f" https://{host.name}:8080/v1/scan")
+            self.call("round")
+        self.install_pem(app)
+
+    def test_no_operation_fails(self) -> None:
+        hosts = list(map(self.site.host_of, SERVERS))
+        for step in (self.close, self.replace_pem):
+            step(hosts)
+            self.wait_until_healthy()
+            self.call("round")
+            self.call("failures")
+
 
 class Rules(HostsCase):
     HOSTS = 4
-    SERVERS = ["db1:50051", "db2:50051", "db3:50051"]
 
     def refused(self, text: str, *arguments: str) -> None:
         result = self.site.kv739(*arguments, may_fail=True)
@@ -253,8 +437,8 @@ class Rules(HostsCase):
         self.assertIn(text, result.stdout)
 
     def test_a_start_needs_the_permission_of_a_stop(self) -> None:
-        self.use_tls()
-        self.start_cluster(self.set_up_all(self.SERVERS))
+        self.use_own_certificates()
+        self.start_cluster(self.set_up_all(SERVERS))
         site = self.site
         admin, removed = self.add_token("admin", "admin"), self.add_token("removed", "admin")
         writer = self.add_token("writer", "writer")
@@ -266,7 +450,7 @@ class Rules(HostsCase):
         self.refused("role admin", "--token", writer, *start)
         self.refused("unknown token", "--token", removed, *start)
         site.kv739("--token", admin, *start)
-        for server in self.SERVERS:
+        for server in SERVERS:
             site.kv739("--token", admin, "server", "kill", server)
         # Now no server of the cluster can reject a caller before the start port does.
         self.refused("admin certificate", "--token", admin, *start)
@@ -286,24 +470,10 @@ class Rules(HostsCase):
             del site.environment[name]
         self.refused("unknown token", "--token", admin, "server", "start", "db1:50051")
 
-    def test_the_service_without_the_recipe(self) -> None:
+    def test_the_supervisor_of_the_service(self) -> None:
         site = self.site
-        db1, db2, db3 = self.set_up_all(self.SERVERS)
-        db1.run(f"rm {VARIABLES}")
-        db2.write(SETTINGS, "")
+        db1, db2, db3 = self.set_up_all(SERVERS)
         self.start_cluster([db1, db2, db3])
-        # The service ends with its server, so systemd can start it again.
-        site.kv739("server", "kill", "db1:50051")
-        self.assertEqual(db1.service.wait(fixture.TIMEOUT_S), 1)
-        self.refused("KV739_SUPERVISE=1", "server", "start", "db1:50051")
-        db1.start_service()
-        self.wait_until_healthy()
-        # By default, only the server's own host may stop and start it.
-        db2.run("kv739 server stop db2:50051")
-        self.refused("allow_remote_admin", "server", "start", "db2:50051")
-        self.assertRegex(site.kv739("status", may_fail=True).stdout,
-                         "db2:50051.*connection refused")
-        db2.run("kv739 server start db2:50051")
         # The supervisor outlasts a start that fails, and a start port that is in use.
         site.kv739("server", "stop", "db3:50051")
         db3.run("mv /var/lib/kv739/data/identity /var/lib/kv739")
@@ -319,29 +489,17 @@ class Rules(HostsCase):
         squatter.kill_with_children()
         db3.service.says("waiting for a start request")
         site.kv739("server", "start", "db3:50051")
-        # A new host waits even without the recipe.
-        db4 = site.hosts["db4"]
-        self.set_up(db4, [*self.SERVERS, "db4:50051"])
-        db4.run(f"rm {VARIABLES}")
-        db4.start_service()
-        db4.service.says("it waits for")
-        site.kv739("member", "add", "db4:50051")
-        site.kv739("server", "stop", "db4:50051")
-        self.assertEqual(db4.service.wait(fixture.TIMEOUT_S), 0)
 
     def test_only_a_supervisor_or_the_service_waits_to_be_added(self) -> None:
         site = self.site
-        self.start_cluster(self.set_up_all(self.SERVERS))
+        self.start_cluster(self.set_up_all(SERVERS))
         db4 = site.hosts["db4"]
-        db4.run(recipe())
+        self.set_up(db4, [*SERVERS, "db4:50051"])
 
         def kv739d(arguments: str) -> fixture.Process:
             return site.spawn(db4.command(f"exec kv739d --settings {SETTINGS} {arguments}"))
-        for ports in ((50051, 50052), (50051,)):
-            db4.write(CLUSTER_FILE, "\n".join(
-                ["hash_tags=on", *self.SERVERS, *(f"db4:{port}" for port in ports)]))
-            process = kv739d(f"--cluster {CLUSTER_FILE} --listen auto --data auto{len(ports)}")
-            self.assertEqual(process.says("is not a member").wait(fixture.TIMEOUT_S), 2)
+        process = kv739d(f"--cluster {CLUSTER_FILE} --listen db4:50051 --data alone")
+        self.assertEqual(process.says("is not a member").wait(fixture.TIMEOUT_S), 2)
         first = kv739d(f"-c {CLUSTER_FILE} --data-root root").says("it waits for")
         site.kv739("member", "add", "db4:50051")
         site.kv739("member", "remove", "db4:50051")
@@ -352,7 +510,7 @@ class Rules(HostsCase):
 
     def test_added_servers_survive_a_restart_and_a_new_file(self) -> None:
         site = self.site
-        hosts = self.set_up_all(self.SERVERS)
+        hosts = self.set_up_all(SERVERS)
         self.start_cluster(hosts)
         db1 = hosts[0]
         site.kv739("put", "color", "blue")

@@ -5,14 +5,17 @@
  *
  *   die|start|leave SERVER FLAG   "0", or "-1 MESSAGE"
  *   round - 0                     "0" once every key has been written again
+ *   failures - 0                  the number of writes that have failed
  *
  * A wrong old value ends the program with status 1. */
 #include <lib739kv.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 enum { kKeys = 32, kMaxDoubts = 4096 };
 
@@ -27,6 +30,7 @@ static struct Key keys[kKeys];
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t written = PTHREAD_COND_INITIALIZER;
 static long writes; /* guarded by `mutex` */
+static atomic_int failures;
 
 static int TakeOldValue(struct Key* key, long old) {
   if (old == key->acknowledged) return 1;
@@ -46,10 +50,12 @@ static void* Write(void* unused) {
     char name[32];
     char text[32];
     char old[KV739_MAX_CLASSIC_VALUE + 1];
-    (void)snprintf(name, sizeof name, "key%d", turn);
+    (void)snprintf(name, sizeof name, "key%d-%d", getpid(), turn);
     (void)snprintf(text, sizeof text, "%ld", value);
     nanosleep(&pace, NULL);
     if (kv739_put(name, text, old) < 0) {
+      (void)fprintf(stderr, "%s: %s\n", name, kv739_last_error());
+      ++failures;
       if (kv739_maybe_applied(kv739_last_error_code())) {
         if (key->doubt_count == kMaxDoubts) abort();
         key->doubts[key->doubt_count++] = value;
@@ -94,7 +100,8 @@ int main(int argc, char** argv) {
     const int code = strcmp(verb, "die") == 0     ? kv739_die(server, flag)
                      : strcmp(verb, "start") == 0 ? kv739_start(server, flag)
                      : strcmp(verb, "leave") == 0 ? kv739_leave(server, flag)
-                                                  : AwaitRound();
+                     : strcmp(verb, "round") == 0 ? AwaitRound()
+                                                  : failures;
     printf("%d %s\n", code, code < 0 ? kv739_last_error() : "");
     (void)fflush(stdout);
   }

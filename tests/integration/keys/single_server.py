@@ -257,6 +257,9 @@ class Growth(Case):
 
     def test_onto_another_host(self) -> None:
         member = f"{self.other_host()} kv739d --peers 10.0.0.1:50051 --listen 10.0.0.2"
+        self.expect("kv739d --single --bind ::", "kv739 cert cluster", 2)
+        (self.home / ".config/kv739").mkdir(parents=True)
+        self.expect("kv739 cert cluster .config/kv739/cluster.pem")
         server = self.start_single("--bind ::")
         self.expect("kv739 put a 1")
         self.expect(f"{member}:50051 --join", "kv739d --single --listen 10.0.0.1:50051", 2)
