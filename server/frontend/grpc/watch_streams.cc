@@ -3,7 +3,6 @@
 #include <grpcpp/server_context.h>
 #include <grpcpp/support/async_stream.h>
 
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -19,13 +18,24 @@ namespace {
 
 constexpr size_t kArmedWatchStreams = 16;
 constexpr size_t kMaxWatchRequestBytes = 1 << 20;
-constexpr uint64_t kSweepsPerProgress = 5;
+constexpr uint32_t kMinProgressMs = 500;
+constexpr uint32_t kMaxProgressMs = 5000;
+constexpr uint64_t kNanosPerMs = 1'000'000;
+constexpr uint64_t kSweepNanos = kMinProgressMs * kNanosPerMs / 5;
 // With one value on top, it stays below gRPC's default limit of 4 MiB.
 constexpr kv::Watch::Limits kWatchResponseLimits = {
     .events = 1024, .bytes = 256 << 10, .cursor = true};
 
 kv::Result StoppingFailure() {
   return kv::Failure(kv::Code::kUnavailable, "server is stopping");
+}
+
+absl::Status CheckProgress(uint32_t ms) {
+  if (ms == 0 || (ms >= kMinProgressMs && ms <= kMaxProgressMs))
+    return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("progress_ms is ", ms, ", but must be from ", kMinProgressMs,
+                   " to ", kMaxProgressMs));
 }
 
 // A watch that cannot reach a group must not look like a quiet one. So every
@@ -55,9 +65,14 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
         &bounded_, &*writer_, loop_->queue(), &arrived_tag_);
   }
 
-  // Nothing has been sent since `nanos`, or the client has not read it.
-  bool IsSilentSince(uint64_t nanos) const {
-    return responded_ && !finishing_ && responded_nanos_ <= nanos;
+  // Nothing has been sent for `nanos`, or the client has not read it.
+  bool IsSilentFor(uint64_t nanos) const {
+    return responded_ && !finishing_ &&
+           responded_nanos_ + nanos <= loop_->now_nanos();
+  }
+  uint64_t progress_nanos() const {
+    return request_.progress_ms() == 0 ? owner_->limits_.progress_nanos
+                                       : request_.progress_ms() * kNanosPerMs;
   }
   bool writing() const { return writing_; }
   bool holds_events() const { return charged_ > 0; }
@@ -117,6 +132,7 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
     kv::WatchOptions options;
     absl::Status valid = bounded_.status;
     if (valid.ok()) valid = DecodeRequest(&request_, &options);
+    if (valid.ok()) valid = CheckProgress(request_.progress_ms());
     if (!valid.ok()) return Invalid(valid);
     if (loop_->shared()->stopping.load()) return StoppingFailure();
     if (!loop_->dispatcher()->can_forward()) {
@@ -268,18 +284,19 @@ void WatchStreams::ResumeDeferred() {
 void WatchStreams::Tick() {
   ResumeDeferred();
   const uint64_t now = loop_->now_nanos();
-  if (now < next_sweep_nanos_ || now < limits_.progress_nanos) return;
-  next_sweep_nanos_ = now + limits_.progress_nanos / kSweepsPerProgress;
+  if (now < next_sweep_nanos_) return;
+  next_sweep_nanos_ = now + kSweepNanos;
   size_t stalled = 0;
   for (const std::shared_ptr<Stream>& stream : streams_) {
     if (stream->holds_events() && limits_.events->IsScarce() &&
-        stream->IsSilentSince(now - std::min(now, SendBudget::kStalledNanos))) {
+        stream->IsSilentFor(SendBudget::kStalledNanos)) {
       stream->Cancel();
     }
-    if (!stream->IsSilentSince(now - limits_.progress_nanos)) continue;
     if (!stream->writing()) {
-      stream->Pump(/*even_if_empty=*/true);
-    } else if (++stalled > limits_.max_stalled) {
+      if (stream->IsSilentFor(stream->progress_nanos()))
+        stream->Pump(/*even_if_empty=*/true);
+    } else if (stream->IsSilentFor(limits_.progress_nanos) &&
+               ++stalled > limits_.max_stalled) {
       stream->Cancel();
     }
   }

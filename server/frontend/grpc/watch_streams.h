@@ -23,7 +23,8 @@ namespace kv739::server {
 struct WatchLimits {
   size_t max_streams = 16384;  // more are rejected as overloaded
   // A stream without events gets a response this often, so that its cursor
-  // stays young. One whose response is not read for this long is stalled.
+  // stays young, unless its request has `progress_ms`. One whose response is
+  // not read for this long is stalled.
   uint64_t progress_nanos = 5'000'000'000;
   size_t max_stalled = 128;  // more are cancelled
   std::shared_ptr<SendBudget> events = std::make_shared<SendBudget>();

@@ -44,10 +44,12 @@ class HeldFeedRequests : public CallForwarder {
 
 // A client's watch of the key "k".
 struct WatchOfKey {
-  explicit WatchOfKey(const std::shared_ptr<grpc::Channel>& channel) {
+  explicit WatchOfKey(const std::shared_ptr<grpc::Channel>& channel,
+                      uint32_t progress_ms = 0) {
     SetPatience(&context);
     v1::WatchRequest request;
     request.set_key("k");
+    request.set_progress_ms(progress_ms);
     reader = v1::KeyValue::NewStub(channel)->Watch(&context, request);
   }
   bool Read() { return reader->Read(&response); }
@@ -103,8 +105,8 @@ class WatchStreamTest : public RpcFixture {
     caller->Deliver(std::move(result));
   }
   // Returns after the first response.
-  std::unique_ptr<WatchOfKey> Started() {
-    auto watch = std::make_unique<WatchOfKey>(channel_);
+  std::unique_ptr<WatchOfKey> Started(uint32_t progress_ms = 0) {
+    auto watch = std::make_unique<WatchOfKey>(channel_, progress_ms);
     Answer(FeedResult());
     EXPECT_TRUE(watch->Read());
     return watch;
@@ -130,6 +132,24 @@ TEST_F(WatchStreamTest, AQuietWatchGetsNewCursors) {
   while (watch->response.cursor() == first) {
     ASSERT_TRUE(watch->Read());
     EXPECT_EQ(watch->response.events_size(), 0);
+  }
+}
+
+TEST_F(WatchStreamTest, AClientChoosesHowOftenAQuietWatchResponds) {
+  StartWith({.progress_nanos = 3'600'000'000'000});
+  const absl::Time start = absl::Now();
+  const auto watch = Started(/*progress_ms=*/500);
+  ASSERT_TRUE(watch->Read());
+  EXPECT_EQ(watch->response.events_size(), 0);
+  EXPECT_GE(absl::Now() - start, absl::Milliseconds(400));
+}
+
+TEST_F(WatchStreamTest, AProgressIntervalOutOfRangeIsRejected) {
+  StartWith({});
+  for (const uint32_t progress_ms : {499, 5001}) {
+    const grpc::Status status = WatchOfKey(channel_, progress_ms).Finish();
+    EXPECT_EQ(status.error_code(), grpc::INVALID_ARGUMENT);
+    EXPECT_THAT(status.error_message(), ::testing::HasSubstr("500 to 5000"));
   }
 }
 
