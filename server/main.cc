@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -35,7 +36,6 @@
 #include "server/log/standard_streams.h"
 #include "server/node/node.h"
 #include "server/os/open_files.h"
-#include "server/os/process_end.h"
 #include "server/os/service_manager.h"
 #include "server/os/signal_watcher.h"
 #include "server/rpc/supervisor_client.h"
@@ -169,6 +169,8 @@ int RunNode(const CommandLine& line, const Configuration& found,
   if (absl::Status s = StartLogging(log); !s.ok()) {
     return Complain(s, kExitUsage);
   }
+  // The store creates its files with 644, also in directories open to all.
+  ::umask(S_IRWXG | S_IRWXO);
   const absl::StatusOr<kv::Keyring> keys = ReadKeyring(settings, data);
   if (!keys.ok()) return Complain(keys.status(), kExitUsage);
   if (!keys->empty()) {
@@ -200,6 +202,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   http_frontend::StartupProbes probes;
   NodeConfig config;
   config.membership.cluster = *found.cluster;
+  config.membership.cluster.hash_tags = found.cluster->hash_tags.value_or(true);
   config.membership.listen = *found.self;
   config.membership.data_dir = data;
   config.membership.keys = *keys;
@@ -245,12 +248,8 @@ int RunNode(const CommandLine& line, const Configuration& found,
     LogInfo(EventType::kServer, "server stopped gracefully during startup");
     return ExitCodeOf(started.status());
   }
-  if (started.status().GetPayload(kNoMemberPayload) &&
-      !TellSupervisor(kv::SupervisorRequest::Verb::kOutside, *found.self) &&
-      line.listen == kListenAuto && !line.cluster.empty() &&
-      !absl::NullSafeStringView(std::getenv(kSuperviseVariable)).empty()) {
-    ::setenv(kSuperviseVariable, kSuperviseToJoin, 1);
-    StartAfresh(started.status());
+  if (started.status().GetPayload(kNoMemberPayload)) {
+    TellSupervisor(kv::SupervisorRequest::Verb::kOutside, *found.self);
   }
   if (!started.ok()) {
     LogError(EventType::kServer, "Cannot start: ", started.status().message());
@@ -297,7 +296,6 @@ int Supervise(const CommandLine& line, const Configuration& found,
       found.single ? SingleSupervisor(arguments, line, found)
                    : HostSupervisor(arguments, line, found);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
-  ::unsetenv(kSuperviseVariable);
   config->read = [&line] {
     auto now = LoadConfiguration(line, /*resumes=*/true);
     return now.ok() ? ChooseSecurity(line, getenv, *std::move(now)) : now;
@@ -338,6 +336,11 @@ int Main(int argc, const char* const* argv) {
   if (line->action == CommandLine::Action::kPrintVersion) {
     return Print(absl::StrCat(VersionText(), "\n"));
   }
+  const bool names_host = line->listen == kListenAuto;
+  if (const char* name = std::getenv(kListenVariable);
+      names_host && name != nullptr && *name != '\0') {
+    line->listen = name;
+  }
   auto found = Configure(*line);
   if (!found.ok()) return Complain(found.status(), kExitUsage);
   const MemoryBudget memory = MemoryOfServer(*found);
@@ -351,9 +354,10 @@ int Main(int argc, const char* const* argv) {
     const absl::Status status = FindDataRoot(&*line, &*found);
     if (!status.ok()) return Complain(status, kExitUsage);
   }
-  const bool supervises =
-      line->action == CommandLine::Action::kRunSupervisor || !found->self ||
-      (line->single && !line->no_supervisor) || NeedsSupervisor(*line, *found);
+  const bool supervises = line->action == CommandLine::Action::kRunSupervisor ||
+                          !found->self ||
+                          (line->single && !line->no_supervisor) ||
+                          (names_host && NeedsSupervisor(*line, *found));
   return supervises ? Supervise(*line, *found, {argv + 1, argv + argc})
                     : RunNode(*line, *found, memory);
 }

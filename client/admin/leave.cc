@@ -89,7 +89,8 @@ bool WaitsForBalancing(const kv::ClusterMap& map, raft::NodeId node) {
 
 // Its process has ended: nobody answers there, or another server does, and a
 // supervisor of this host knows of no such process.
-bool IsGone(Servers* servers, const kv::NodeInfo& node) {
+bool IsGone(Servers* servers, const kv::ClusterMap& file_map,
+            const kv::NodeInfo& node) {
   const v1::GetStatusRequest request;
   v1::GetStatusResponse status;
   std::vector<admin::Rpc> calls = {
@@ -98,7 +99,8 @@ bool IsGone(Servers* servers, const kv::NodeInfo& node) {
   if (calls.front().status.ok()) return status.node() != node.id.value();
   // A connection that is refused, not one that is slow.
   if (calls.front().state != GRPC_CHANNEL_TRANSIENT_FAILURE) return false;
-  return !RunsUnderSupervisor(servers->map().cluster_id, node.address);
+  return !RunsUnderSupervisor(servers->map().cluster_id, node.address) &&
+         !RunsUnderSupervisor(file_map.cluster_id, node.address);
 }
 
 }  // namespace
@@ -141,7 +143,7 @@ int Client::Leave(const std::string& server, bool clean, int timeout_ms,
     }
     servers.Refresh();
   }
-  while (clean && !IsGone(&servers, node)) {
+  while (clean && !IsGone(&servers, file_map_, node)) {
     if (!servers.Pause()) {
       return servers.GiveUp(
           absl::StrCat("server ", name,

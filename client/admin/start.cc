@@ -55,19 +55,19 @@ bool IsElsewhere(absl::StatusCode code) {
 std::string ByHand(const kv::Address& address, bool is_new) {
   const std::string name = address.ToString();
   return absl::StrCat(
-      "no supervisor (kv739d -c) on ", address.host, " can start ", name,
-      ", or its port ", kv::StartPortOf(address).port,
-      " is blocked by a firewall or needs TLS. The packaged service has one if "
-      "/etc/kv739/kv739d.env has the line KV739_SUPERVISE=1. Without one, ",
-      is_new ? absl::StrCat(
-                   "start it on that host with an empty data directory and the "
-                   "settings of the other servers, TLS included: kv739d "
-                   "--cluster FILE --settings FILE --data DIR --listen ",
-                   name, " --join")
-             : "start it on that host the way it was installed, with its own "
-               "data directory and settings: `systemctl start kv739d` with the "
-               "packages, otherwise its container or its original command "
-               "line");
+      "no supervisor (the service, or kv739d -c) on ", address.host,
+      " can start ", name, ", or its port ", kv::StartPortOf(address).port,
+      " is blocked by a firewall or needs TLS. Without one, ",
+      is_new
+          ? absl::StrCat(
+                "start it on that host with an empty data directory and the "
+                "settings of the other servers, TLS included: kv739d "
+                "--cluster FILE --settings FILE --data DIR --listen ",
+                name, " --join")
+          : "start it on that host the way it was installed, with its own "
+            "data directory and settings: `systemctl restart kv739d` with the "
+            "packages, otherwise its container or its original command "
+            "line");
 }
 
 class Start {

@@ -6,7 +6,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include <atomic>
 #include <cstring>
 #include <filesystem>
 #include <memory>
@@ -29,8 +28,7 @@ constexpr absl::string_view kEmptyKey = "kv739/empty-key";
 struct Process {
   std::mutex mutex;
   std::shared_ptr<Client> client;
-  std::string config;                 // of `client`
-  std::atomic<bool> lenient = false;  // KV739_CLASSIC, when it was opened
+  std::string config;  // of `client`
 };
 
 // Never destroyed: other threads may still call while the process exits.
@@ -86,11 +84,6 @@ int RunSized(kv739_operation operation, kv739_result** result) {
     return FailClassic(KV739_E_CLOSED, "not initialized; call kv739_init");
   }
   if (operation.key.length == 0) {
-    if (!TheProcess().lenient) {
-      return FailClassic(KV739_E_INVALID,
-                         "the key is empty; set KV739_CLASSIC=lenient in the "
-                         "environment to allow that");
-    }
     operation.key = {kEmptyKey.data(), kEmptyKey.size()};
   }
   const kv739_request request = RequestOf(operation);
@@ -138,22 +131,17 @@ int Init(const char* config) {
                   &options.connect_timeout_ms) != 0) {
     return -1;
   }
-  const bool lenient =
-      absl::NullSafeStringView(getenv("KV739_CLASSIC")) == "lenient";
   const std::string name(absl::NullSafeStringView(config));
   const std::lock_guard lock(process.mutex);
   if (process.client != nullptr && process.client->Forked()) {
     Abandon(&process.client);
   }
   std::error_code ignored;
-  if (process.client != nullptr &&
-      !(lenient &&
-        (name == process.config ||
-         std::filesystem::equivalent(name, process.config, ignored)))) {
+  if (process.client != nullptr && name != process.config &&
+      !std::filesystem::equivalent(name, process.config, ignored)) {
     return FailClassic(KV739_E_INVALID,
-                       "already initialized; call kv739_shutdown first. With "
-                       "KV739_CLASSIC=lenient in the environment, a second "
-                       "call with the same file succeeds");
+                       "already initialized with another configuration; call "
+                       "kv739_shutdown first");
   }
   std::shared_ptr<Client> client;
   if (OpenClient(config, options, {}, &client) != KV739_OK) return -1;
@@ -163,7 +151,6 @@ int Init(const char* config) {
   }
   process.client = std::move(client);
   process.config = name;
-  process.lenient = lenient;
   return 0;
 }
 

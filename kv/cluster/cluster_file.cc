@@ -235,7 +235,7 @@ class Parser {
     }
     column_ += equals + 1;
     const absl::string_view text = word.substr(equals + 1);
-    if (key == kHashTags) return ParseSwitch(text, &file_.hash_tags);
+    if (key == kHashTags) return ParseSwitch(text, &file_.hash_tags.emplace());
     if (key == kKeepSpares) {
       return ParseCount(text, 0, kMaxKeptSpares, &file_.keep_spares);
     }

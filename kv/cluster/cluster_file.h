@@ -2,7 +2,7 @@
 // `host:port [key=value ...]`. Every five servers in a row form a group, or
 // every three with the line `group_size=3`. The line `groups_per_five=N` gives
 // them N groups instead of one, `keep_spares=N` keeps N spares out of new
-// groups, and `hash_tags=on` keeps keys with the same {tag} together. What
+// groups, and `hash_tags=off` spreads keys that have the same {tag}. What
 // people also write is taken where it is plain what they mean: commas between
 // servers, quotes, `http://` in front.
 #ifndef KV739_KV_CLUSTER_FILE_H_
@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -68,7 +69,9 @@ struct ClusterFile {
   // is: it may be changed, and the leader of group 0 goes by its own file.
   uint32_t keep_spares = 0;
   // SlotFunction::kTag. Part of what the cluster is, as groups_per_five.
-  bool hash_tags = false;
+  // Without the line, kv739d gives a new cluster hash tags. The map that such
+  // a file implies has none, so that all releases derive the same id from it.
+  std::optional<bool> hash_tags = std::nullopt;
   uint32_t group_size = kDefaultGroupSize;  // of a new cluster; part of its id
 };
 

@@ -130,7 +130,7 @@ ClusterMap InitialClusterMap(const ClusterFile& file) {
   if (map.groups_per_five > 1) {
     absl::StrAppend(&all, "groups_per_five=", map.groups_per_five, "\n");
   }
-  if (file.hash_tags) {
+  if (file.hash_tags.value_or(false)) {
     absl::StrAppend(&all, "hash_tags=on\n");
     map.slot_function = SlotFunction::kTag;
     // Servers that do not know it cannot read such a file.

@@ -57,7 +57,7 @@ const char* AdviceFor(RangeMethod method) {
          "of "
          "`kv739 namespace add` or `set`), or within one {tag} of a cluster "
          "with "
-         "hash_tags=on";
+         "hash tags";
 }
 
 }  // namespace kv739::kv

@@ -91,10 +91,10 @@ Rejection FirstRejection(const Admission& admission, Operation& operation) {
 Rejection Admission::Validate(const Operation& operation) const {
   if (operation.finds_slot_by_hash && map.groups.size() > 1 &&
       map.slot_function != kv::SlotFunction::kHash) {
-    return RejectAsInvalid(
-        operation,
-        "this cluster has hash_tags=on, which this client does not support; "
-        "upgrade lib739kv");
+    return RejectAsInvalid(operation,
+                           "this cluster has hash tags; compute slots by "
+                           "GetMapResponse.hash_tags, "
+                           "and set follows_slot_function");
   }
   const absl::Status valid =
       kv::Validate(operation, {options.max_key_bytes, options.max_value_bytes,

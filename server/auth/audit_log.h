@@ -24,6 +24,7 @@ namespace kv739::server {
 
 class AuditLog {
  public:
+  static constexpr char kFileName[] = "access.log";  // in the data directory
   static constexpr uint64_t kMaxFileBytes = 16 << 20;
   static constexpr int kKept = 4;
   static constexpr uint64_t kMaxWaitingBytes = 1 << 20;

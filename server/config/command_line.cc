@@ -82,8 +82,9 @@ void AddSingleOptions(CLI::App* app, Flags* flags) {
       ->check(CLI::Range(1, 65535))
       ->option_text("PORT");
   app->add_flag("--no-supervisor", flags->line.no_supervisor,
-                "With --single, run as one process. `kv739 member add` then "
-                "cannot start servers on this host.");
+                "With --single or --listen auto, run the server as one process "
+                "that ends with it, as in a container. `kv739 server start` "
+                "and `kv739 member add` then cannot start servers there.");
 }
 
 void AddDiscoveryOptions(CLI::App* app, Flags* flags) {
@@ -115,9 +116,10 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       ->option_text("FILE");
   app->add_option(
          "--listen", flags->line.listen,
-         "Run as the server with this address. With `auto`, run the server "
-         "whose address belongs to this host. If there are several, run them "
-         "all, each in a subdirectory of --data.")
+         "Run as the server with this address. With `auto`, supervise the "
+         "server that $KV739_LISTEN names, or else the one whose address "
+         "belongs to this host. If there are several, run them all, each in a "
+         "subdirectory of --data.")
       ->option_text("HOST:PORT");
   app->add_option("--bind", flags->line.bind,
                   "Listen on this local address (port optional) when clients "
@@ -266,8 +268,9 @@ std::vector<std::string> WithTwoDashes(const CLI::App& app, int argc,
 
 absl::Status CheckSingleFlags(const Flags& flags) {
   const CommandLine& line = flags.line;
-  if (line.no_supervisor && !line.single) {
-    return Bad("--no-supervisor requires --single");
+  if (line.no_supervisor && !flags.supervised.empty()) {
+    return Bad(
+        "-c is a supervisor and cannot be combined with --no-supervisor");
   }
   if (!flags.supervised.empty() && (line.single || line.port != 0)) {
     return Bad(absl::StrCat(

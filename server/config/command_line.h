@@ -27,7 +27,7 @@ struct CommandLine {
   std::string bind;     // empty: as the settings say
   std::string data;
   bool single = false;
-  bool no_supervisor = false;  // with `single`
+  bool no_supervisor = false;
   uint16_t port = 0;           // 0: not given
   std::string zone;
   bool join = false;

@@ -21,7 +21,7 @@ uint16_t PortOrDefault(uint32_t setting, uint16_t standard) {
   return setting != 0 ? static_cast<uint16_t>(setting) : standard;
 }
 
-// A cluster file beside --discover has only lines such as hash_tags=on.
+// A cluster file beside --discover has only lines such as group_size=3.
 absl::StatusOr<kv::ClusterFile> ReadClusterOptions(const CommandLine& line) {
   auto file = line.cluster.empty()
                   ? kv::ClusterFile()

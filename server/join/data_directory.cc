@@ -19,6 +19,7 @@
 #include "absl/synchronization/mutex.h"
 #include "kv/base/types.h"
 #include "kv/store/space_ledger.h"
+#include "server/auth/audit_log.h"
 #include "server/base/durable_file.h"
 #include "server/base/identity_file.h"
 #include "server/join/encryption.h"
@@ -659,6 +660,8 @@ absl::StatusOr<std::string> DataDirectory::FirstObstacle(
         name.starts_with(absl::StrCat(kIdentity, kUnfinishedSuffix))) {
       return false;
     }
+    // The start port writes the audit log while no server runs here.
+    if (name.starts_with(AuditLog::kFileName)) return false;
     if (name != kWal && name != kDb) return true;
     // A disk of its own, or a link to one, that was prepared.
     const auto inside = FirstName(absl::StrCat(path, "/", name));

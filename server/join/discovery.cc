@@ -78,6 +78,7 @@ Discovered EnterRunningCluster(const Discovery& discovery,
       discovery.expect > 0 && map->nodes.size() >= discovery.expect) {
     // A map lists its founders first.
     kv::ClusterFile founders = own;
+    founders.hash_tags = map->slot_function == kv::SlotFunction::kTag;
     founders.servers.resize(discovery.expect);
     for (size_t i = 0; i < discovery.expect; ++i) {
       founders.servers[i] = LineOfNode(map->nodes[i]);

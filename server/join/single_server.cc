@@ -25,8 +25,12 @@ absl::Status MakeSingleIdentity(const kv::Address& address,
   return directory->MakeIdentity(id, raft::NodeId(id), address.ToString());
 }
 
-kv::ClusterMap FirstSingleMap(const kv::ClusterFile& file,
-                              const Identity& identity) {
+// `saved` may be null.
+kv::ClusterMap FirstSingleMap(kv::ClusterFile file, const Identity& identity,
+                              const kv::ClusterMap* saved) {
+  if (saved != nullptr) {
+    file.hash_tags = saved->slot_function == kv::SlotFunction::kTag;
+  }
   kv::ClusterMap map = kv::InitialClusterMap(file);
   map.cluster_id = identity.cluster_id;
   kv::NodeInfo& node = map.nodes.front();
@@ -106,7 +110,7 @@ absl::StatusOr<Membership> BeginSingle(const MembershipConfig& config) {
   if (!saved.ok()) return saved.status();
   result.map = *saved;
   if (kv::BeganAsSingle(identity.cluster_id, identity.node)) {
-    result.first = FirstSingleMap(config.cluster, identity);
+    result.first = FirstSingleMap(config.cluster, identity, saved->get());
     // If the file was lost, the store has the newer map.
     if (result.map == nullptr) {
       result.map = std::make_shared<const kv::ClusterMap>(result.first);

@@ -16,6 +16,7 @@
 #include "server/log/logging.h"
 #include "server/net/poller.h"
 #include "server/os/listen_address.h"
+#include "server/os/local_address.h"
 #include "server/peer/acceptor.h"
 #include "server/rpc/callers.h"
 #include "server/rpc/credentials.h"
@@ -25,6 +26,10 @@ namespace kv739::server {
 namespace {
 
 namespace wire = ::raft::v1;
+
+// Of a start port: calls at a time, and gRPC's memory.
+constexpr int kMaxCalls = 16;
+constexpr size_t kMaxBytes = size_t{64} << 20;
 
 // What is said to those who want something else than to ask.
 class Reason {
@@ -58,7 +63,9 @@ class InquiryService : public wire::Raft::CallbackService {
   grpc::ServerUnaryReactor* Inquire(grpc::CallbackServerContext* context,
                                     const wire::InquireRequest* /*request*/,
                                     wire::InquireResponse* response) override {
-    absl::Status may = Callers(access_).Check(*context, CallerMust::kBeNode);
+    Callers callers(access_);
+    absl::Status may = callers.Check(*context, CallerMust::kBeNode);
+    if (!may.ok()) callers.NoteRefused(*context, "Raft.Inquire", may);
     if (may.ok() && map_.empty()) {
       may = absl::NotFoundError("this server is waiting to join a cluster");
     }
@@ -126,7 +133,14 @@ class WaitingServer : public Presence {
     builder.RegisterService(&inquiries_);
     builder.RegisterCallbackGenericService(&refusals_);
     if (extra != nullptr) {
-      builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(16))
+      // A connection without a call gets as long as one that says nothing.
+      builder.AddChannelArgument(
+          GRPC_ARG_MAX_CONNECTION_IDLE_MS,
+          static_cast<int>(absl::ToInt64Milliseconds(Acceptor::kPatience)));
+      builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kMaxCalls);
+      builder
+          .SetResourceQuota(
+              grpc::ResourceQuota().Resize(kMaxBytes).SetMaxThreads(kMaxCalls))
           .SetMaxReceiveMessageSize(4096)
           .RegisterService(extra);
     }
@@ -142,6 +156,11 @@ class WaitingServer : public Presence {
     options.on_other = [this](Socket socket, int listener, bool tls) {
       clients_->Take(std::move(socket), listener, tls);
     };
+    options.on_stranger = [this](const std::string& from,
+                                 const absl::Status& why) {
+      access_->Note(nullptr, from, "connect", "", why);
+    };
+    options.is_of_cluster = ComesFromThisHost;
     acceptor_ = std::make_unique<Acceptor>(&poller_, std::move(options));
     acceptor_->Start(std::move(listening->sockets));
     poller_.Start();

@@ -69,8 +69,8 @@ absl::Status NodeIdentity::SetUpAccess() {
 }
 
 void NodeIdentity::OpenAuditLog() {
-  audit_log_ =
-      std::make_unique<AuditLog>(config_.membership.data_dir + "/access.log");
+  audit_log_ = std::make_unique<AuditLog>(
+      absl::StrCat(config_.membership.data_dir, "/", AuditLog::kFileName));
   access_->SetLog(audit_log_.get());
 }
 

@@ -1,11 +1,9 @@
 #include "server/supervisor/host_launch.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <filesystem>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "kv/cluster/server_spelling.h"
@@ -77,15 +75,6 @@ std::vector<std::string> WithServer(const std::vector<std::string>& command,
   words.insert(words.end(),
                {"--listen", server.address, "--data", server.data});
   return words;
-}
-
-absl::string_view SuperviseValue() {
-  return absl::NullSafeStringView(std::getenv(kSuperviseVariable));
-}
-
-bool IsSuperviseOn() {
-  bool on = false;
-  return absl::SimpleAtob(SuperviseValue(), &on) && on;
 }
 
 }  // namespace
@@ -161,8 +150,8 @@ absl::Status FindDataRoot(CommandLine* line, Configuration* found) {
 
 bool NeedsSupervisor(const CommandLine& line, const Configuration& found) {
   if (line.cluster.empty()) return false;
-  if (IsSuperviseOn() || SuperviseValue() == kSuperviseToJoin) return true;
-  return line.listen == kListenAuto &&
+  // One process cannot run the servers that were added on this host.
+  return !line.no_supervisor ||
          std::ranges::any_of(
              OwnedServersOf(line, found), [&](const OwnedServer& server) {
                return !server.left && server.data != found.data.text;
@@ -227,10 +216,10 @@ absl::StatusOr<SupervisorConfig> HostSupervisor(
   }
   config.socket = kv::SupervisorSocketPath(
       kv::InitialClusterMap(*found.cluster).cluster_id);
-  config.awaits_join = !SuperviseValue().empty();
+  config.kill_with_supervisor = found.self.has_value();
   config.stays =
-      IsSuperviseOn() ||
-      (line.action == CommandLine::Action::kRunSupervisor &&
+      !line.no_supervisor &&
+      (line.action != CommandLine::Action::kRunSupervisor ||
        !std::ranges::all_of(config.servers, &SupervisedServer::left));
   return config;
 }

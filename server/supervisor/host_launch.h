@@ -16,12 +16,8 @@
 
 namespace kv739::server {
 
-// With the value 1, even one server runs under a supervisor, which stays when
-// its last server is stopped through the API. With any value, such as the
-// packaged service's "auto", servers that are no members wait to be added.
-inline constexpr char kSuperviseVariable[] = "KV739_SUPERVISE";
-// Its value when a server has restarted itself only to wait for `member add`.
-inline constexpr char kSuperviseToJoin[] = "to-join";
+// With --listen auto, names the host's server if the host lacks its address.
+inline constexpr char kListenVariable[] = "KV739_LISTEN";
 
 struct OwnedServer {
   kv::Address address;
@@ -45,7 +41,8 @@ std::vector<OwnedServer> FindOwnedServers(const std::string& root,
 // number of servers may change, also finds the directory of the only one.
 absl::Status FindDataRoot(CommandLine* line, Configuration* found);
 
-// Whether a command line that names one server runs it under a supervisor.
+// Whether --listen auto runs the one server that it has found under a
+// supervisor.
 bool NeedsSupervisor(const CommandLine& line, const Configuration& found);
 
 // The servers of the cluster file that are on this host, and the other members

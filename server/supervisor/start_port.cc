@@ -1,4 +1,6 @@
 // The StartPort of supervisor.h.
+#include <memory>
+#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -7,14 +9,15 @@
 #include "kv/cluster/supervisor_protocol.h"
 #include "kv739/v1/admin.grpc.pb.h"
 #include "server/auth/access_setup.h"
+#include "server/auth/audit_log.h"
 #include "server/auth/security_monitor.h"
 #include "server/base/clock.h"
+#include "server/base/durable_file.h"
 #include "server/join/data_directory.h"
 #include "server/join/encryption.h"
 #include "server/join/inquiries.h"
 #include "server/join/node_questions.h"
 #include "server/join/waiting_server.h"
-#include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
 #include "server/os/local_address.h"
@@ -53,18 +56,22 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
       : server_(std::move(server)),
         data_(std::move(data)),
         socket_(std::move(socket)),
-        read_(std::move(read)) {}
+        read_(std::move(read)),
+        log_(absl::StrCat(data_, "/", AuditLog::kFileName)) {}
 
   absl::Status Listen() {
     const absl::StatusOr<Configuration> found = read_();
     if (!found.ok()) return found.status();
     const Settings& settings = found->settings;
     tls_mode_ = settings.tls_mode;
+    Learn(SavedMap(settings, data_));
     auto access = MakeAccess(tls_mode_,
                              {settings.tls_ca, settings.tls_certificate,
                               settings.tls_key, settings.tls_revoked},
-                             /*kernel_tls=*/false, {});
+                             /*kernel_tls=*/false,
+                             [this] { return NewestKnown(); }, {server_.host});
     if (!access.ok()) return access.status();
+    (*access)->SetLog(&log_);
     access_ = *std::move(access);
     const std::vector<kv::Address> known = KnownServers(*found, data_);
     const uint16_t port = kv::StartPortOf(server_).port;
@@ -86,21 +93,25 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
   grpc::Status StartServer(grpc::ServerContext* context,
                            const v1::StartServerRequest* request,
                            v1::StartServerResponse* response) override {
+    Callers callers(access_);
     auto asked = ToSupervisorRequest(*request);
-    if (absl::Status may = Permitted(*context); !may.ok()) asked = may;
+    if (absl::Status may = Permitted(*context, &callers); !may.ok()) {
+      asked = may;
+    }
     const auto process =
         asked.ok() ? kv::AskSupervisorAt(socket_, *asked) : asked.status();
+    // A new server may not have created the audit log's directory yet.
+    if (process.ok() && request->is_new()) MakeDirectories(data_).IgnoreError();
+    access_->Note(callers.Of(*context).value_or(nullptr),
+                  callers.From(*context), "Admin.StartServer",
+                  request->ShortDebugString(), process.status());
     if (!process.ok()) return ToGrpcStatus(process.status());
-    if (!request->only_ask()) {
-      LogInfo(EventType::kSecurity, context->peer(), " has started ",
-              asked->server.ToString());
-    }
     response->set_pid(process->pid);
     response->set_ended(process->how);
     return grpc::Status::OK;
   }
 
-  absl::Status Permitted(const grpc::ServerContext& context) const {
+  absl::Status Permitted(const grpc::ServerContext& context, Callers* callers) {
     const absl::StatusOr<Configuration> found = read_();
     if (!found.ok() || found->settings.tls_mode != tls_mode_) {
       return absl::PermissionDeniedError(
@@ -108,24 +119,21 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
           "tls.mode has changed; restart kv739d there, and read its log");
     }
     const auto& metadata = context.client_metadata();
-    SharedMap map;
-    if (access_->tls() != nullptr && metadata.contains("authorization")) {
-      map = RunningMap(*found);
-      if (map == nullptr) {
+    if (access_->tls() != nullptr) {
+      // A certificate must start the first server, before its call times out.
+      const bool has_token = metadata.contains("authorization");
+      const SharedMap running =
+          RunningMap(*found, (has_token ? 4 : 2) * kInquireTimeout);
+      if (running == nullptr && has_token) {
         return absl::PermissionDeniedError(
             "a token cannot be checked while no server of the cluster runs; "
-            "start the first server with an admin certificate (--cert and "
-            "--key), or restart kv739d on its host");
+            "start the first server with cluster.pem or an admin certificate, "
+            "or restart kv739d on its host");
       }
+      Learn(SavedMap(found->settings, data_));
+      Learn(running);
     }
-    Callers callers(std::make_shared<Access>(access_->mode(), access_->tls(),
-                                             [map] { return map; }));
-    absl::Status may = callers.Check(context, CallerMust::kBeOperator);
-    if (may.ok() && callers.Of(context).value_or(nullptr) == nullptr) {
-      may = HostTrust{found->settings.trust_local,
-                      found->settings.allow_remote_admin}
-                .CheckAdmin(IsPeerOfThisHost(context.peer()), context.peer());
-    }
+    absl::Status may = callers->Check(context, CallerMust::kBeOperator);
     const auto wanted = metadata.find(kClusterMetadata);
     const auto own = DataDirectory::ReadIdentity(data_);
     if (may.ok() && wanted != metadata.end() && own.ok() &&
@@ -136,11 +144,11 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
     return may;
   }
 
-  // The saved map may have a token that was removed later, so tokens are
-  // checked against that of a running server, unless it is older. Null if none
-  // responds in time.
-  SharedMap RunningMap(const Configuration& found) const {
-    const absl::Time end = MonotonicTime() + 4 * kInquireTimeout;
+  // The saved map may have a token that was removed later, or lack a
+  // revocation. Null if no server responds in time.
+  SharedMap RunningMap(const Configuration& found,
+                       absl::Duration patience) const {
+    const absl::Time end = MonotonicTime() + patience;
     const auto own = DataDirectory::ReadIdentity(data_);
     const auto inquire = OverTheNetwork(nullptr, Credentials(access_)).inquire;
     for (const kv::Address& other : KnownServers(found, data_)) {
@@ -148,11 +156,20 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
       const auto reply = inquire(other, server_, kInquireTimeout);
       if (reply.ok() && !reply->is_new &&
           (!own.ok() || own->cluster_id == reply->map->cluster_id)) {
-        const SharedMap saved = SavedMap(found.settings, data_);
-        return saved && saved->epoch > reply->map->epoch ? saved : reply->map;
+        return reply->map;
       }
     }
     return nullptr;
+  }
+
+  void Learn(SharedMap map) {
+    const std::lock_guard lock(mutex_);
+    if (map != nullptr && map->epoch > map_->epoch) map_ = std::move(map);
+  }
+
+  SharedMap NewestKnown() const {
+    const std::lock_guard lock(mutex_);
+    return map_;
   }
 
   const kv::Address server_;
@@ -160,7 +177,10 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
   const std::string socket_;
   const ReadConfiguration read_;
   std::string tls_mode_;
-  std::shared_ptr<const Access> access_;    // knows no tokens
+  mutable std::mutex mutex_;  // guards map_
+  SharedMap map_ = std::make_shared<const kv::ClusterMap>();
+  AuditLog log_;
+  std::shared_ptr<const Access> access_;
   std::optional<SecurityMonitor> monitor_;  // reloads the TLS files
   std::unique_ptr<Presence> listener_;
 };

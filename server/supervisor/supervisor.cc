@@ -324,8 +324,7 @@ class Supervisor {
     } else if (child != nullptr && request->verb != Verb::kStatus) {
       // The caller may ask for the start before the process has ended.
       child->told = child->needs_port = true;
-      child->waits = config_.stays ||
-                     (config_.awaits_join && request->verb == Verb::kOutside);
+      child->waits = config_.stays;
     }
     return kv::FormatAnswer(*request, StateOf(name));
   }
@@ -431,14 +430,17 @@ class Supervisor {
       // The caller can ask again when the settings or the data are repaired.
       child->waits |= child->waited && (status == kExitUsage << 8 ||
                                         status == kExitDirectory << 8);
+      // A service manager restarts a crashed service, so it must see the crash.
+      child->waits |= config_.stays && WIFSIGNALED(status) && !notifications_;
       const std::string what =
           absl::StrCat("Server ", child->server.address, " (process ", pid,
                        ") ", DescribeExit(status));
       if (signals_.stopping()) {
         LogInfo(EventType::kServer, what);
       } else if (child->waits) {
-        LogInfo(EventType::kServer, what,
-                "; it waits for `kv739 server start` or `kv739 member add`");
+        Log(WIFSIGNALED(status) ? LogLevel::kError : LogLevel::kInfo,
+            EventType::kServer, what,
+            "; it waits for `kv739 server start` or `kv739 member add`");
       } else {
         Log(status == 0 ? LogLevel::kWarn : LogLevel::kError,
             EventType::kServer, what, "; it will not be restarted (", Running(),

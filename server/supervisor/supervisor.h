@@ -38,7 +38,8 @@ struct SupervisedServer {
 
 // The start port of a server that does not run (kv::StartPortOf). It serves one
 // call, Admin.StartServer, to the callers that the server itself would admit,
-// and passes it to the supervisor's socket. It has threads of its own.
+// passes it to the supervisor's socket, and adds it to the server's audit log.
+// It has threads of its own.
 class StartPort {
  public:
   // Reads the cluster file and the settings as they are now. Any thread.
@@ -58,9 +59,9 @@ struct SupervisorConfig {
   std::function<SupervisedServer(const kv::Address&)> make = {};
   // The servers get SIGKILL instead of SIGTERM when the supervisor dies.
   bool kill_with_supervisor = false;
-  // It outlives its last server if one was stopped through the API.
+  // It outlives its last server if one was stopped through the API, has found
+  // that it is no member, or was killed where no service manager restarts it.
   bool stays = false;
-  bool awaits_join = false;  // and if one has found that it is no member
   // For the start ports; empty: there are none.
   StartPort::ReadConfiguration read = {};
 };

@@ -158,6 +158,11 @@ kv739_console_test(other_host integration OtherHost)
 kv739_console_test(same_host "integration;long" SameHost)
 kv739_console_test(firefox "integration;long" Firefox)
 
+add_test(NAME defaults_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/keys/defaults.py --build ${PROJECT_BINARY_DIR})
+set_tests_properties(defaults_test PROPERTIES LABELS integration TIMEOUT 300
+  SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+
 add_test(NAME supervisor_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hosts/supervisor.py --build ${PROJECT_BINARY_DIR})
 set_tests_properties(supervisor_test PROPERTIES LABELS integration TIMEOUT 400

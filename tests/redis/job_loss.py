@@ -38,7 +38,6 @@ Store = tuple[dict[str, Any], Callable[[], None]]
 def kv739(build: Path, key: str) -> Iterator[Store]:
     with fixture.Cluster(build) as cluster:
         cluster.configure(5, 3, redis=True)
-        cluster.config.write_text("hash_tags=on\n" + cluster.config.read_text())
         cluster.settings.write_text(servers.SMALL_STORAGE)
         cluster.start()
         (port,) = cluster.reserve_ports(1)

@@ -180,7 +180,8 @@ class World {
   const kv::ClusterFile& file() const { return file_; }
   const kv::ClusterMap& first_map() const { return first_map_; }
   kv::SlotFunction slot_function() const {
-    return file_.hash_tags ? kv::SlotFunction::kTag : kv::SlotFunction::kHash;
+    return file_.hash_tags == true ? kv::SlotFunction::kTag
+                                   : kv::SlotFunction::kHash;
   }
   kv::Slot SlotOf(absl::string_view key) const {
     return kv::SlotOf(slot_function(), key);

@@ -184,6 +184,8 @@ void AddSourceOptions(CLI::App* verb, BackupArguments* a) {
       ->type_name("BYTES");
   verb->add_flag("--new-cluster", a->new_cluster,
                  "Continue even if URL holds another cluster's backup");
+  verb->add_flag("--plaintext", a->plaintext,
+                 "Back up an encrypting cluster without --key-file");
 }
 
 CLI::Option* AddKeepOption(CLI::App* verb, BackupArguments* a,

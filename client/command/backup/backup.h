@@ -45,6 +45,7 @@ struct BackupArguments {
 
   // create, follow and prune
   std::string name;
+  bool plaintext = false;
   bool keep_feed = false;
   bool new_cluster = false;
   uint64_t bytes_per_second = 0;

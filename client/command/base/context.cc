@@ -5,11 +5,14 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "client/api/requests.h"
+#include "client/command/base/json_line.h"
 #include "client/command/base/output.h"
 #include "client/link/rejection.h"
 #include "kv/cluster/default_server.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 
@@ -167,10 +170,19 @@ void Context::Confirm(const std::string& line,
   io.err << line << std::endl;
 }
 
+void Context::Write(absl::string_view data) const {
+  while (io.out_terminal && !data.empty()) {
+    const size_t kept = std::min(data.find_first_of("\\\t\n"), data.size());
+    absl::string_view text = data.substr(0, kept);
+    if (data.substr(kept, 1) == "\n") absl::ConsumeSuffix(&text, "\r");
+    io.out << kv::Escape(text) << data.substr(kept, 1);
+    data.remove_prefix(std::min(kept + 1, data.size()));
+  }
+  io.out << data << std::flush;
+}
+
 void Context::Print(const nlohmann::ordered_json& json) const {
-  using Json = nlohmann::ordered_json;
-  io.out << json.dump(-1, ' ', false, Json::error_handler_t::replace)
-         << std::endl;
+  io.out << JsonLine(json) << std::flush;
 }
 
 ExitCode ExitOf(int code) {

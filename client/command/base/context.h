@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "client/command/base/admin_names.h"
 #include "client/command/base/exit_code.h"
@@ -83,6 +84,9 @@ class Context {
   // The same for a result that is no data: `line` goes to err.
   void Confirm(const std::string& line,
                const nlohmann::ordered_json& json) const;
+  // Writes users' data to out. A terminal gets control characters escaped,
+  // except for tabs and line ends.
+  void Write(absl::string_view data) const;
   // One line of JSON on out.
   void Print(const nlohmann::ordered_json& json) const;
   // Ends a verb that came to `exit`: writes out what it printed, and returns

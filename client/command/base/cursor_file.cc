@@ -32,7 +32,7 @@ absl::Status CursorFileError(const char* kind, absl::string_view verb,
 // Sets errno if it fails.
 bool WriteDurably(const std::string& path, absl::string_view text) {
   const kv::Descriptor file(
-      open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+      open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (file.get() < 0) return false;
   while (!text.empty()) {
     const ssize_t written = write(file.get(), text.data(), text.size());

@@ -160,7 +160,7 @@ int MemberFile(Context& context) {
     return code;
   const v1::GetMapResponse& map = *cluster.answers.map;
   const kv::ClusterFile& file = cluster.client->file();
-  std::string text = map.hash_tags() ? "hash_tags=on\n" : "";
+  std::string text = map.hash_tags() ? "" : "hash_tags=off\n";
   if (map.groups_per_five() > 1) {
     absl::StrAppend(&text, "groups_per_five=", map.groups_per_five(), "\n");
   }

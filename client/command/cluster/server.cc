@@ -10,10 +10,9 @@ namespace kv739::command {
 namespace {
 
 constexpr char kStartHelp[] =
-    "Requires a supervisor on the server's host: `kv739d -c`, or the service "
-    "with KV739_SUPERVISE=1 in /etc/kv739/kv739d.env. Otherwise run `systemctl "
-    "restart kv739d` there. Waits "
-    "up to 120 s (--timeout) for the server to catch up.";
+    "Requires a supervisor on the server's host: the service, `kv739d -c` or "
+    "`kv739d --listen auto`. Waits up to 120 s (--timeout) for the server to "
+    "catch up.";
 
 int ServerList(Context& context) {
   Survey cluster;

@@ -265,16 +265,19 @@ int ReportChange(Context& context, const Json& json, const std::string& text) {
   return kOk;
 }
 
-// "stored, version 7, new key"
-std::string WriteText(const char* done, const KeyResult& r) {
+// "stored, version 7, new key". Only a terminal gets the old value, because a
+// job's standard error ends up in logs.
+std::string WriteText(const Context& context, const char* done,
+                      const KeyResult& r) {
   constexpr size_t kShown = 60;
-  const std::string text = absl::StrCat(done, ", version ", r.version);
+  std::string text = absl::StrCat(done, ", version ", r.version);
   if (!r.value) return text + ", new key";
   if (r.item.is_hash() && r.value->empty())
     return text + ", old value is a hash that is too large to return";
+  absl::StrAppend(&text, ", old value of ", Count(r.value->size(), "byte"));
+  if (!context.io.err_terminal) return text;
   // Cutting in the middle of a character shows its bytes escaped.
-  return absl::StrCat(text, ", old value of ", Count(r.value->size(), "byte"),
-                      ": ", Escape(r.value->substr(0, kShown)),
+  return absl::StrCat(text, ": ", Escape(r.value->substr(0, kShown)),
                       r.value->size() > kShown ? "..." : "");
 }
 
@@ -321,7 +324,7 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
   if (a.several) {
     context.io.out << Escape(a.key) << '\t' << Escape(*r.value) << std::endl;
   } else {
-    context.io.out << *r.value << (a.output == "raw" ? "" : "\n") << std::flush;
+    context.Write(absl::StrCat(*r.value, a.output == "raw" ? "" : "\n"));
   }
   if (!a.verbose) return kOk;
   context.io.err << "version " << r.version << std::endl;
@@ -334,7 +337,7 @@ int ReportGet(Context& context, const KeyArguments& a, const KeyResult& r) {
 int ReportPut(Context& context, const KeyArguments& a, const KeyResult& r) {
   const bool append = a.request.action == KV739_ACTION_APPEND;
   return ReportChange(context, WriteJson(a, r, "existed"),
-                      WriteText(append ? "appended" : "stored", r));
+                      WriteText(context, append ? "appended" : "stored", r));
 }
 
 int ReportSet(Context& context, const KeyArguments& a, const KeyResult& r) {
@@ -345,7 +348,8 @@ int ReportSet(Context& context, const KeyArguments& a, const KeyResult& r) {
 
 int ReportCas(Context& context, const KeyArguments& a, const KeyResult& r) {
   const Json json = WriteJson(a, r, "swapped");
-  if (r.code == 0) return ReportChange(context, json, WriteText("stored", r));
+  if (r.code == 0)
+    return ReportChange(context, json, WriteText(context, "stored", r));
   return ReportNo(context, json,
                   r.value ? "not stored: the key has version " + r.version
                           : "not stored: no such key: " + Escape(a.key));
@@ -355,7 +359,7 @@ int ReportDelete(Context& context, const KeyArguments& a, const KeyResult& r) {
   if (r.code == 0) {
     const std::string name = a.several ? Escape(a.key) + ": " : "";
     return ReportChange(context, WriteJson(a, r, "existed"),
-                        name + WriteText("deleted", r));
+                        name + WriteText(context, "deleted", r));
   }
   const Json key = ValueJson(a.key);
   if (!r.value) {

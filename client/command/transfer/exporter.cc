@@ -98,7 +98,7 @@ bool Exporter::Add(absl::string_view key, const kv::ItemView& item) {
 }
 
 bool Exporter::WritePage(uint32_t next_slot) {
-  context_.io.out << page_ << std::flush;
+  context_.Write(page_);
   page_.clear();
   if (progress_.Due()) {
     progress_.Show(absl::StrFormat("exporting: %d keys, %d %%", keys_,

@@ -1,5 +1,7 @@
 // import: reads a file or a Redis once to check it and again to write it. A
 // pipe can be read only once, so it is checked while it is written.
+#include <fcntl.h>
+
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -25,6 +27,7 @@
 #include "client/command/transfer/record_reader.h"
 #include "client/command/transfer/redis/redis_source.h"
 #include "client/command/transfer/transfer.h"
+#include "kv/base/descriptor.h"
 #include "kv/base/types.h"
 #include "kv/collection/consumer_groups.h"
 #include "kv/collection/members.h"
@@ -311,6 +314,9 @@ absl::Status Importer::Open() {
         absl::StrCat("--skip-bad would overwrite ", Escape(arguments_.skip_bad),
                      "; remove it, or name another file"));
   }
+  // A stream cannot choose the mode, and the file will hold values.
+  const kv::Descriptor file(
+      open(arguments_.skip_bad.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
   bad_lines_.open(arguments_.skip_bad, std::ios::binary);
   return bad_lines_.is_open() ? absl::OkStatus()
                               : FileError("create", arguments_.skip_bad);

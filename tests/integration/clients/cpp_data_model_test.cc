@@ -32,8 +32,7 @@ constexpr auto kLongWait = 60s;
 class DataModelTest : public ::testing::Test {
  protected:
   static void SetUpTestSuite() {
-    cluster_ = new Cluster(
-        {.groups_per_five = 3, .hash_tags = true, .failed = ProgramFailed});
+    cluster_ = new Cluster({.groups_per_five = 3, .failed = ProgramFailed});
     const absl::Status started = cluster_->Start();
     ASSERT_TRUE(started.ok()) << started.message();
     // A new cluster rejects these calls until it has raised its feature level.

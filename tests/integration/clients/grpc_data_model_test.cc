@@ -212,6 +212,7 @@ TEST_F(GrpcDataModelTest, ATransactionWithAWriteIdIsDoneOnce) {
 
   // The retry goes over a stream, beside a transaction that only reads.
   v1::OperationBatch batch;
+  batch.set_follows_slot_function(true);
   *batch.add_operations()->mutable_txn() = request;
   *batch.add_operations()->mutable_txn() =
       TxnOf({}, Spread(Step::GET, "once/"));

@@ -163,8 +163,8 @@ TEST_F(FirstStartsTest, ADirectoryOfAnotherLifeIsNamedAsThat) {
 }
 
 TEST_F(FirstStartsTest, ALargeClusterStartsWithHashTags) {
-  ASSERT_NO_FATAL_FAILURE(StartClusterWith(
-      {.servers = 16, .hash_tags = true, .failed = ProgramFailed}));
+  ASSERT_NO_FATAL_FAILURE(
+      StartClusterWith({.servers = 16, .failed = ProgramFailed}));
   EXPECT_TRUE(OpenClient()->Put("k", "1").ok());
   EXPECT_EQ(cluster().NewestMap()->nodes_size(), 16);
 }

@@ -1,4 +1,4 @@
-// A cluster whose file says hash_tags=on, with two groups on the same five.
+// A new cluster, which has hash tags, with two groups on the same five.
 #include <set>
 #include <string>
 #include <vector>
@@ -29,7 +29,6 @@ class HashTagsTest : public ClusterTest {
 TEST_F(HashTagsTest, KeysWithOneTagLiveTogether) {
   ASSERT_NO_FATAL_FAILURE(StartClusterWith({.servers = 5,
                                             .groups_per_five = 2,
-                                            .hash_tags = true,
                                             .settings = kTestSettings,
                                             .failed = ProgramFailed}));
   const std::unique_ptr<Client> client = OpenClient();

@@ -218,7 +218,7 @@ def lose_the_cluster(page: Page, servers: fixture.Process) -> None:
     servers.stop()
     shutil.rmtree("data")
     fails("backup create backups/none --timeout 200 --connect-timeout 100", 3, "localhost:5005")
-    cluster.config.write_text("hash_tags=on\ngroups_per_five=2\n" + cluster.config.read_text())
+    cluster.config.write_text("groups_per_five=2\n" + cluster.config.read_text())
     start(page.take("kv739d").command)
     wait_for("closed keys", lambda: "restore" in run("get users/1 --timeout 300").stderr)
     page.run("kv739 restore")

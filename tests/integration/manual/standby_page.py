@@ -175,7 +175,7 @@ class StandbyPage(fixture.Case):
                    f"--key-file {self.home}/backup.key")
         self.east, self.west = (self.enterContext(Site(fixture.OPTIONS.build)) for _ in range(2))
         self.east.prepare("east", "", self.home, options)
-        self.west.prepare("west", "groups_per_five=2\nhash_tags=on\n", self.home, options)
+        self.west.prepare("west", "groups_per_five=2\n", self.home, options)
 
     def take(self, beginning: str, site: str) -> recipes.Step:
         step = self.steps.pop(0)

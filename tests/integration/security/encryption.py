@@ -417,6 +417,16 @@ class Refusals(SingleCase):
         for command in ("encryption key-id a", "backup create backup --key-file a"):
             self.assertIn("passphrase", self.cluster.kv739(*self.address, *command.split()).stderr)
 
+    def test_a_backup_needs_a_key_or_consent(self) -> None:
+        self.serve(self.settings("a"))
+        for command, status in (("create one", 2), ("follow one", 2),
+                                ("create one --plaintext --key-file a", 2),
+                                ("create two --plaintext", 0), ("create three --key-file a", 0)):
+            result = self.cluster.kv739(*self.address, "backup", *command.split(), may_fail=True)
+            self.assertEqual((result.returncode, "--plaintext" in result.stderr),
+                             (status, bool(status)), result)
+        self.assertEqual(files_in(self.home / "one"), {})
+
     def test_a_missing_or_wrong_key_loses_nothing(self) -> None:
         self.fill("a")
         needs = (self.ids["a"], "encryption.key_file", str(self.data))

@@ -188,7 +188,6 @@ void Cluster::Configure() {
   if (options_.groups_per_five > 1) {
     absl::StrAppend(&lines, "groups_per_five=", options_.groups_per_five, "\n");
   }
-  if (options_.hash_tags) absl::StrAppend(&lines, "hash_tags=on\n");
   for (int i = 0; i < size(); ++i) {
     const std::string ports =
         absl::StrCat("metrics=", metrics_port(i), " http=", http_port(i));

@@ -66,7 +66,6 @@ struct ClusterOptions {
   // StartNew().
   int extra = 0;
   int groups_per_five = 1;
-  bool hash_tags = false;
   // Start() waits for the leaders of all groups, one by one.
   bool wait_for_leaders = true;
   std::string settings = kTestSettings;  // YAML; "" for none

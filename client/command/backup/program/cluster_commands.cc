@@ -6,7 +6,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "client/admin/cluster_client.h"
 #include "client/backup/backup.h"
+#include "client/backup/cluster.h"
 #include "client/backup/restore.h"
 #include "client/backup/standby.h"
 #include "client/command/backup/program/cluster_environment.h"
@@ -14,6 +16,8 @@
 
 namespace kv739::command {
 namespace {
+
+constexpr uint64_t kAskAgainMs = 500;
 
 uint64_t PatienceMs(const Reporter& reporter) {
   return absl::ToInt64Milliseconds(
@@ -73,6 +77,40 @@ backup::RestoreOptions RestoreOptionsOf(const BackupJob& job) {
   options.version_floor = given.version_floor.value_or(0);
   options.patience_ms = PatienceMs(job.reporter);
   return options;
+}
+
+// Data that the servers encrypt is copied in plaintext only on request.
+absl::Status CheckProtection(const BackupJob& job,
+                             backup::Environment* environment) {
+  const bool has_key = !job.arguments.key_file.empty();
+  if (has_key && job.arguments.plaintext) {
+    return absl::InvalidArgumentError(
+        "--key-file and --plaintext cannot be combined");
+  }
+  if (has_key || job.arguments.plaintext) return absl::OkStatus();
+  backup::Cluster cluster(environment, PatienceMs(job.reporter));
+  const absl::StatusOr<ClusterClient*> admin = job.reporter.context().Cluster();
+  if (!admin.ok()) return admin.status();
+  for (const uint64_t end = cluster.Deadline(); cluster.now() < end;) {
+    // It waits for the cluster, and says why that cannot be used.
+    const absl::StatusOr<kv::ClusterFacts> facts = cluster.Describe();
+    if (!facts.ok()) return facts.status();
+    bool answered = false;
+    for (const ServerAnswer& server : (*admin)->Ask(kPerServer).servers) {
+      if (!server.status.ok()) continue;
+      answered = true;
+      if (server.response.encryption().key_id().empty()) continue;
+      return absl::InvalidArgumentError(absl::StrCat(
+          server.address,
+          " encrypts its data, but this backup would be in plaintext; add "
+          "--key-file FILE to encrypt it, or --plaintext to accept that"));
+    }
+    if (answered) return absl::OkStatus();
+    if (absl::Status s = cluster.Sleep(kAskAgainMs); !s.ok()) return s;
+  }
+  return absl::UnavailableError(
+      "no server has said whether it encrypts its data; check `kv739 status`, "
+      "or add --key-file or --plaintext");
 }
 
 // A line for each point would be 8640 lines a day. It logs the points that are
@@ -152,6 +190,7 @@ std::string AbandonSummary(const backup::AbandonResult& result) {
 absl::Status RunCreate(const BackupJob& job) {
   const auto cluster = OpenCluster(&job.reporter);
   if (!cluster.ok()) return cluster.status();
+  if (absl::Status s = CheckProtection(job, cluster->get()); !s.ok()) return s;
   const absl::StatusOr<backup::BackupResult> made = backup::CreateBackup(
       cluster->get(), &job.repository, &job.scratch, BackupOptionsOf(job));
   if (!made.ok()) return made.status();
@@ -184,8 +223,11 @@ absl::Status RunFollow(const BackupJob& job) {
   if (!cluster.ok()) return cluster.status();
   job.reporter.Note(absl::StrCat("starting the continuous backup ",
                                  options.name, " to ", job.url()));
-  absl::Status status = backup::FollowBackup(cluster->get(), &job.repository,
-                                             &job.scratch, options);
+  absl::Status status = CheckProtection(job, cluster->get());
+  if (status.ok()) {
+    status = backup::FollowBackup(cluster->get(), &job.repository, &job.scratch,
+                                  options);
+  }
   if (!status.ok() && !absl::IsCancelled(status)) return status;
   job.reporter.Note(log.last()
                         ? "stopped after " +

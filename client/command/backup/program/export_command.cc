@@ -184,7 +184,7 @@ absl::Status PointExporter::AddCollections() {
 }
 
 void PointExporter::WritePage() {
-  context_.io.out << page_ << std::flush;
+  context_.Write(page_);
   page_.clear();
   has_written_ = true;
 }

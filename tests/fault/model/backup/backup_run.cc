@@ -32,8 +32,7 @@ constexpr SourceOptions kBriefSource = {.servers = 5,
 class RestoreTarget {
  public:
   RestoreTarget(int groups, const std::function<bool()>& failed)
-      : cluster_(
-            {.groups_per_five = groups, .hash_tags = true, .failed = failed}) {}
+      : cluster_({.groups_per_five = groups, .failed = failed}) {}
 
   absl::Status Start() {
     KV739_RETURN_IF_FAILED(StartForDataModel(cluster_));

@@ -160,22 +160,14 @@ TEST_F(ClassicTest, Strings) {
   EXPECT_THAT(kv739_last_error(), HasSubstr("1024000"));
 }
 
-TEST_F(ClassicTest, SecondInitIsRefused) {
-  EXPECT_EQ(kv739_init(cluster_.config_file().c_str()), -1);
+TEST_F(ClassicTest, ASecondInitMustNameTheSameFile) {
+  EXPECT_EQ(kv739_init(cluster_.config_file()), 0) << kv739_last_error();
+  EXPECT_EQ(kv739_init("localhost:1"), -1);
   EXPECT_THAT(kv739_last_error(), HasSubstr("already initialized"));
-  EXPECT_THAT(kv739_last_error(), HasSubstr("KV739_CLASSIC=lenient"));
   EXPECT_EQ(kv739_put("k", "v", nullptr), 1);
 }
 
-TEST_F(ClassicTest, LenientCallsTakeTheEmptyKeyAndASecondInit) {
-  EXPECT_EQ(kv739_put("", "v", nullptr), -1);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("KV739_CLASSIC=lenient"));
-  ASSERT_EQ(kv739_shutdown(), 0);
-  setenv("KV739_CLASSIC", "lenient", 1);
-  EXPECT_EQ(kv739_init(cluster_.config_file()), 0);
-  EXPECT_EQ(kv739_init(cluster_.config_file()), 0) << kv739_last_error();
-  EXPECT_EQ(kv739_init("/nonexistent/file"), -1);
-  unsetenv("KV739_CLASSIC");
+TEST_F(ClassicTest, TheEmptyKeyHasAStoredName) {
   EXPECT_EQ(kv739_put("", "v", nullptr), 1) << kv739_last_error();
   EXPECT_EQ(kv739_put(nullptr, "v", nullptr), -1);
   for (const std::string key : {"", "kv739/empty-key"}) {

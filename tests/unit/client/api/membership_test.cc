@@ -344,7 +344,7 @@ TEST_F(StartTest, SaysWhatToRunWhereNobodyCanStartIt) {
   cluster_->Stop(2);
   EXPECT_EQ(Start(2, 0), KV739_E_REFUSED);
   EXPECT_THAT(kv739_last_error(),
-              AllOf(HasSubstr("systemctl start kv739d"),
+              AllOf(HasSubstr("systemctl restart kv739d"),
                     Not(HasSubstr("--data")), Not(HasSubstr("--join"))));
   EXPECT_EQ(Start(2, 1), KV739_E_REFUSED);
   EXPECT_THAT(kv739_last_error(), HasSubstr("--join"));

@@ -297,7 +297,7 @@ TEST_F(MemberTest, StartOfOneThatRunsOrThatNobodyCanStart) {
   EXPECT_THAT(ran.err, HasSubstr("already running"));
   ran = Kv739({"server", "start", At(2)});
   EXPECT_EQ(ran.exit, kNo);
-  EXPECT_THAT(ran.err, HasSubstr("systemctl start kv739d"));
+  EXPECT_THAT(ran.err, HasSubstr("systemctl restart kv739d"));
   ran = Kv739({"member", "add", At(2)});
   EXPECT_EQ(ran.exit, kNo);
   EXPECT_THAT(ran.err, HasSubstr("--join"));

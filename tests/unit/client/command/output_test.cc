@@ -111,7 +111,7 @@ TEST_F(OutputTest, OtherCodesSayMore) {
 TEST_F(OutputTest, AShellGoesOnAndEachLineCountsForItself) {
   const Ran ran = Lose({"shell"}, "put k v\nget k\nput k w\nget k\nput k x\n");
   EXPECT_EQ(ran.exit, kUnwritten);
-  EXPECT_THAT(ran.err, HasSubstr("old value of 1 byte: w"));
+  EXPECT_THAT(ran.err, HasSubstr("old value of 1 byte\n"));
   EXPECT_THAT(ran.err, Not(HasSubstr("the change was made")));
 }
 

@@ -113,7 +113,8 @@ TEST(CommandLine, WhatIsMissingOrDoesNotGoTogether) {
   EXPECT_THAT(ErrorOf({}), HasSubstr("use --single"));
   EXPECT_THAT(ErrorOf({"-c", "c", "--single"}),
               HasSubstr("cannot be combined with --single"));
-  EXPECT_THAT(ErrorOf({"--no-supervisor"}), HasSubstr("requires --single"));
+  EXPECT_THAT(ErrorOf({"-c", "c", "--no-supervisor"}),
+              HasSubstr("-c is a supervisor"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--data", "d"}),
               HasSubstr("--listen is missing"));
   EXPECT_THAT(ErrorOf({"--cluster", "c", "--listen", "h:1"}),

@@ -136,5 +136,36 @@ TEST_F(StartupTest, AServerOfAnEarlierReleasePreventsVouching) {
   }
 }
 
+TEST_F(StartupTest, AServerWithDataKeepsItsClustersHashTags) {
+  for (const bool had_tags : {false, true}) {
+    options_.cluster.hash_tags = had_tags;
+    const kv::ClusterMap first = kv::InitialClusterMap(options_.cluster);
+    const Identity identity = {first.cluster_id,
+                               first.FindNode(options_.listen)->id, "h:50"};
+    options_.cluster.hash_tags = !had_tags;
+    // Without a saved map, only the id tells.
+    Startup startup(options_, {identity, true, nullptr}, &random_, {});
+    const StartStep step = startup.Next(absl::UnixEpoch(), {});
+    ASSERT_TRUE(Decides(step, StartDecision::Kind::kResume));
+    EXPECT_EQ(*(*step.decision)->map, first);
+    EXPECT_EQ((*step.decision)->first.slot_function, first.slot_function);
+  }
+}
+
+TEST_F(StartupTest, ALateServerTakesTheRunningClustersHashTags) {
+  options_.cluster.servers.resize(5);
+  options_.listen.port = kVoucherPort;
+  kv::ClusterMap running = kv::InitialClusterMap(options_.cluster);
+  running.epoch = 3;
+  options_.cluster.hash_tags = true;
+  const StartStep step = Run(absl::Minutes(1), [&](uint16_t /*port*/) {
+    return InquiryReply{.map = std::make_shared<const kv::ClusterMap>(running)};
+  });
+  ASSERT_TRUE(Decides(step, StartDecision::Kind::kBegin));
+  const kv::ClusterMap& first = (*step.decision)->first;
+  EXPECT_EQ(first.cluster_id, running.cluster_id);
+  EXPECT_EQ(first.slot_function, kv::SlotFunction::kHash);
+}
+
 }  // namespace
 }  // namespace kv739::server

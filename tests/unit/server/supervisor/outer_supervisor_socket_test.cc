@@ -132,10 +132,25 @@ TEST_F(SupervisorSocketTest, StartsAServerAgainThatHasEnded) {
   EXPECT_FALSE(std::filesystem::exists(socket_));
 }
 
-TEST_F(SupervisorSocketTest, OutlivesServersThatWereStoppedThroughTheApi) {
+TEST_F(SupervisorSocketTest, OutlivesServersThatWereKilled) {
   SupervisorConfig config = Config();
   config.stays = true;
   StartBoth(config);
+  for (const char* server : {kOne, kTwo}) {
+    const auto pid = static_cast<pid_t>(StateOf(server).pid);
+    ASSERT_GT(pid, 0);
+    ASSERT_EQ(kill(pid, SIGKILL), 0);
+    WaitUntilSaid(absl::StrCat("(process ", pid, ") was killed"));
+  }
+  EXPECT_TRUE(Ask(kTwo, false).ok()) << said_;
+}
+
+TEST_F(SupervisorSocketTest, LeavesOnlyCrashesToAServiceManager) {
+  SupervisorConfig config = Config();
+  config.stays = true;
+  setenv("NOTIFY_SOCKET", temp_.Sub("manager").c_str(), 1);
+  StartBoth(config);
+  unsetenv("NOTIFY_SOCKET");
   const auto stop = [&](const char* server, SupervisorRequest::Verb verb) {
     const auto process = kv::AskSupervisorAt(socket_, {verb, Parse(server)});
     ASSERT_TRUE(process.ok()) << process.status();
