@@ -201,8 +201,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
   }
   http_frontend::StartupProbes probes;
   NodeConfig config;
-  config.membership.cluster = *found.cluster;
-  config.membership.cluster.hash_tags = found.cluster->hash_tags.value_or(true);
+  config.membership.cluster = kv::ForNewCluster(*found.cluster);
   config.membership.listen = *found.self;
   config.membership.data_dir = data;
   config.membership.keys = *keys;

@@ -237,7 +237,7 @@ class Parser {
     const absl::string_view text = word.substr(equals + 1);
     if (key == kHashTags) return ParseSwitch(text, &file_.hash_tags.emplace());
     if (key == kKeepSpares) {
-      return ParseCount(text, 0, kMaxKeptSpares, &file_.keep_spares);
+      return ParseCount(text, 0, kMaxKeptSpares, &file_.keep_spares.emplace());
     }
     if (key == kGroupSize) {
       if (!absl::SimpleAtoi(text, &file_.group_size)) file_.group_size = 0;

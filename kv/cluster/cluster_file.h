@@ -66,13 +66,16 @@ struct ClusterFile {
   // Groups on one set of servers.
   uint32_t groups_per_five = 1;
   // Spare servers that no new group is formed of. No part of what the cluster
-  // is: it may be changed, and the leader of group 0 goes by its own file.
-  uint32_t keep_spares = 0;
+  // is: it may be changed, and the leader of group 0 stores its own file's.
+  std::optional<uint32_t> keep_spares = std::nullopt;
   // SlotFunction::kTag. Part of what the cluster is, as groups_per_five.
   // Without the line, kv739d gives a new cluster hash tags. The map that such
   // a file implies has none, so that all releases derive the same id from it.
   std::optional<bool> hash_tags = std::nullopt;
   uint32_t group_size = kDefaultGroupSize;  // of a new cluster; part of its id
+  // The last sets of `group_size` servers that form no group at the first
+  // start. Part of the id. It is no line: ForNewCluster() derives it.
+  size_t spare_sets = 0;
 };
 
 // `name` is what errors call the file. INVALID_ARGUMENT, as

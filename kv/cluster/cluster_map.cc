@@ -154,10 +154,14 @@ ClusterMap InitialClusterMap(const ClusterFile& file) {
   if (!std::is_sorted(order.begin(), order.end())) {
     absl::StrAppend(&all, "order=", absl::StrJoin(order, ","), "\n");
   }
+  if (file.spare_sets > 0) {
+    absl::StrAppend(&all, "spare_sets=", file.spare_sets, "\n");
+  }
   map.cluster_id = HashName(all, {});
 
   std::vector<raft::GroupId> ids;
-  for (size_t first = 0; first + size <= count; first += size) {
+  const size_t voters = count - file.spare_sets * size;
+  for (size_t first = 0; first + size <= voters; first += size) {
     GroupInfo group;
     for (size_t i = first; i < first + size; ++i) {
       group.members.push_back(map.nodes[order[i]].id);
@@ -172,6 +176,28 @@ ClusterMap InitialClusterMap(const ClusterFile& file) {
   }
   map.slots = AssignSlots(std::move(ids));
   return map;
+}
+
+ClusterFile ForNewCluster(ClusterFile file) {
+  file.hash_tags = file.hash_tags.value_or(true);
+  const size_t count = file.servers.size();
+  const size_t kept = std::min<size_t>(count, file.keep_spares.value_or(0));
+  const auto sets = [&](size_t servers) {
+    return std::max<size_t>(1, servers / file.group_size);
+  };
+  file.spare_sets = sets(count) - sets(count - kept);
+  return file;
+}
+
+std::optional<ClusterFile> AsCreated(ClusterFile file, uint64_t cluster_id) {
+  file.spare_sets = 0;
+  do {
+    for (const bool hash_tags : {true, false}) {
+      file.hash_tags = hash_tags;
+      if (InitialClusterMap(file).cluster_id == cluster_id) return file;
+    }
+  } while (++file.spare_sets < file.servers.size() / file.group_size);
+  return std::nullopt;
 }
 
 }  // namespace kv739::kv

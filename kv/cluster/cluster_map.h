@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,8 @@ struct NodeInfo {
   bool set_free = false;
   // The failure domain that the server has reported. Empty: none.
   std::string zone = {};
+  // Of the server's line in its cluster file. 0: none is given.
+  uint16_t resp_port = 0;
   bool operator==(const NodeInfo&) const = default;
 };
 
@@ -114,6 +117,7 @@ struct AccessToken {
 inline constexpr size_t kMaxTokens = 1024;
 inline constexpr size_t kMaxTokenGrants = 16;
 inline constexpr size_t kMaxTokenNameBytes = 64;
+inline constexpr size_t kMaxRevocations = 4096;
 
 // Whether slots move by themselves so that all groups have equal numbers, new
 // groups are formed of spares, and drained ones closed. The numbers are on disk
@@ -168,12 +172,17 @@ struct ClusterMap {
   uint32_t group_size = kDefaultGroupSize;
   // The cluster has opened while a listed server may never have run.
   bool has_unseen_servers = false;
+  uint32_t keep_spares = 0;  // see ClusterFile
+  // The x509::RevocationId() of each revoked certificate, sorted. Only grows.
+  std::vector<std::string> revocations;
 
   bool operator==(const ClusterMap&) const = default;
 
   // False in a new cluster, and in one of an older release, until group 0 has
   // raised the level. See docs/internals/identity.md, "Opening a cluster".
   bool opened() const { return feature_level >= kOldestLevel; }
+  // Whether it can hold Redis ports, keep_spares and revocations.
+  bool stores_files() const { return feature_level >= 15; }
   // Earlier releases drew the generation only when all servers were connected.
   bool AllServersHaveRun() const {
     return generation != 0 && !has_unseen_servers;
@@ -213,6 +222,12 @@ inline bool GenerationsDiffer(uint64_t a, uint64_t b) {
 // what else the file has made of the cluster for ever, so that all servers and
 // clients of one file agree on them.
 ClusterMap InitialClusterMap(const ClusterFile& file);
+
+// `file` with the choices that kv739d makes for a new cluster.
+ClusterFile ForNewCluster(ClusterFile file);
+// `file` with the choices that were made for the cluster of this id. Empty if
+// the file differs from that cluster's first one in more than these.
+std::optional<ClusterFile> AsCreated(ClusterFile file, uint64_t cluster_id);
 
 }  // namespace kv739::kv
 

@@ -96,7 +96,10 @@ constexpr auto kChange = [](auto& change) {
     Case<RaiseLevel>(36, [](auto& c) {
       return Seq(kRaise(c), c.await_restore,
                  [&c](auto io) { return io.Set(c.some_absent, true); }); }),
-    Case<NoteAllHaveRun>(37, kNothing)));
+    Case<NoteAllHaveRun>(37, kNothing),
+    Case<SetRespPort>(38, [](auto& c) { return Seq(Fixed(c.node), c.port); }),
+    Case<SetKeptSpares>(39, [](auto& c) { return Seq(c.count); }),
+    Case<AddRevocations>(40, [](auto& c) { return List(c.ids, kOneField, kMaxRevocations); })));
   // clang-format on
 };
 

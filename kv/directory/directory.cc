@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <optional>
 #include <utility>
 
@@ -80,6 +81,13 @@ class Applier {
   absl::Status operator()(const SetBalancing& change);
   absl::Status operator()(const SetToken& change);
   absl::Status operator()(const RemoveToken& change);
+  absl::Status operator()(const AddRevocations& change) {
+    std::vector<std::string> all;
+    std::ranges::set_union(map_.revocations, change.ids,
+                           std::back_inserter(all));
+    map_.revocations = std::move(all);
+    return CheckRevocations(map_.revocations);
+  }
   absl::Status operator()(const ChangeRestore& change) {
     if (map_.restore.standby.follows() || map_.restore.standby.demoted) {
       return absl::FailedPreconditionError(

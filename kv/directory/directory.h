@@ -221,6 +221,20 @@ struct RemoveToken {
   std::string name;
 };
 
+// Sorted. Rejected: a malformed id; more than kMaxRevocations in all.
+struct AddRevocations {
+  std::vector<std::string> ids;
+};
+
+// Rejected: an unknown node, or one that has left.
+struct SetRespPort {
+  raft::NodeId node;
+  uint16_t port = 0;
+};
+// Rejected: more than kMaxKeptSpares.
+struct SetKeptSpares {
+  uint32_t count = 0;
+};
 // Rejected: an unknown node, or one that has left.
 struct SetZone {
   raft::NodeId node;
@@ -296,7 +310,8 @@ using DirectoryChange =
                  AddSiblings, RemoveNodes, ChangeRestore, ChangeStandby,
                  ChangeRecovery, SetZone, SetLeaderZone, ExchangeNodes,
                  SetAddress, AddNamespace, ChangeNamespace, RemoveNamespace,
-                 MarkNamespace, SpreadOverHosts, SetGroupSize, NoteAllHaveRun>;
+                 MarkNamespace, SpreadOverHosts, SetGroupSize, NoteAllHaveRun,
+                 SetRespPort, SetKeptSpares, AddRevocations>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.
@@ -321,6 +336,7 @@ absl::StatusOr<ClusterMap> DecodeClusterMap(absl::string_view bytes);
 absl::Status CheckClusterMap(const ClusterMap& map);
 absl::Status CheckNode(const NodeInfo& node);
 absl::Status CheckToken(const AccessToken& token);
+absl::Status CheckRevocations(const std::vector<std::string>& ids);
 
 // The map after the change, with the epoch raised when anything differs.
 // `before` is null before Bootstrap; until then all else is UNAVAILABLE, and so

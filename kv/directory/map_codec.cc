@@ -12,6 +12,7 @@
 #include "kv/directory/map_epoch.h"
 #include "kv/directory/recovery_change.h"
 #include "kv/format/records.h"
+#include "kv/net/x509.h"
 
 namespace kv739::kv {
 namespace {
@@ -39,7 +40,7 @@ constexpr uint8_t kUnusedMapFormat = 10;
 constexpr uint8_t kHostMapFormat = 11;
 constexpr uint8_t kGroupSizeMapFormat = 12;
 constexpr uint8_t kStandbyMapFormat = 13;  // the standby, before the tokens
-constexpr uint8_t kUnseenMapFormat = 14;   // the flag, after the standby
+constexpr uint8_t kFilesMapFormat = 14;    // all of level 15, after the standby
 constexpr uint32_t kLevelOfGroupSizeFormat = 14;
 constexpr size_t kChecksumBytes = 8;
 
@@ -118,6 +119,10 @@ auto MapBody(uint8_t format, auto& map) {
   auto zones = [&map](auto io) {
     return std::ranges::all_of(map.nodes, [io](auto& n) { return io(n.zone); });
   };
+  auto resp_ports = [&map](auto io) {
+    return std::ranges::all_of(map.nodes,
+                               [io](auto& n) { return io(n.resp_port); });
+  };
   // They are last, and left out if there are none.
   auto tokens = [&map](auto io) {
     return !io.More(!map.tokens.empty()) ||
@@ -137,7 +142,9 @@ auto MapBody(uint8_t format, auto& map) {
       If(format >= kHostMapFormat, map.spread_over_hosts),
       If(format >= kGroupSizeMapFormat, map.group_size, map.feature_level),
       If(format >= kStandbyMapFormat, map.restore.standby),
-      If(format >= kUnseenMapFormat, map.has_unseen_servers),
+      If(format >= kFilesMapFormat, map.has_unseen_servers,
+         std::move(resp_ports), AtMost(map.keep_spares, kMaxKeptSpares),
+         List(map.revocations, kOneField, kMaxRevocations)),
       If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
@@ -165,7 +172,11 @@ uint32_t LevelToRead(const ClusterMap& map) {
 }
 
 uint8_t FormatOf(const ClusterMap& map) {
-  if (map.has_unseen_servers) return kUnseenMapFormat;
+  if (map.has_unseen_servers || map.keep_spares > 0 ||
+      !map.revocations.empty() ||
+      std::ranges::any_of(map.nodes, &NodeInfo::resp_port)) {
+    return kFilesMapFormat;
+  }
   if (map.restore.standby != Standby()) return kStandbyMapFormat;
   if (map.group_size != kDefaultGroupSize) return kGroupSizeMapFormat;
   if (map.spread_over_hosts) return kHostMapFormat;
@@ -296,7 +307,7 @@ absl::StatusOr<Reader> ReadMapHeader(absl::string_view bytes, uint8_t* format,
     absl::Status known = CheckLevel(map->feature_level);
     if (!known.ok()) return known;
   }
-  if (*format > kUnseenMapFormat) {
+  if (*format > kFilesMapFormat) {
     return absl::InvalidArgumentError("cluster map has an unknown format");
   }
   if (!Read(&in, MapIdentity(*format, *map))) return Malformed("map");
@@ -344,6 +355,22 @@ absl::Status CheckToken(const AccessToken& token) {
   return absl::OkStatus();
 }
 
+absl::Status CheckRevocations(const std::vector<std::string>& ids) {
+  if (ids.size() > kMaxRevocations) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "a cluster stores at most ", kMaxRevocations,
+        " revocations; copy the list to each server's tls.revoked file"));
+  }
+  const auto is_id = [](const std::string& id) {
+    return id.size() == x509::kRevocationIdBytes;
+  };
+  return std::ranges::all_of(ids, is_id) &&
+                 std::ranges::adjacent_find(ids, std::greater_equal()) ==
+                     ids.end()
+             ? absl::OkStatus()
+             : Malformed("list of revocations");
+}
+
 absl::Status CheckClusterMap(const ClusterMap& map) {
   absl::Status status = CheckLevel(map.feature_level);
   if (!status.ok()) return status;
@@ -354,6 +381,7 @@ absl::Status CheckClusterMap(const ClusterMap& map) {
   if (status.ok()) status = CheckNamespaces(map.namespaces);
   if (status.ok()) status = CheckRestoreState(map.restore);
   if (status.ok()) status = CheckRecoveryState(map);
+  if (status.ok()) status = CheckRevocations(map.revocations);
   if (!status.ok()) return status;
   if (map.nodes.size() > kMaxNodes) return Malformed("map: too many nodes");
   if (!IsGroupSize(map.group_size)) return Malformed("map: invalid group size");

@@ -25,6 +25,21 @@ absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map) {
   return absl::OkStatus();
 }
 
+absl::Status ApplyPlacementChange(const SetRespPort& change, ClusterMap* map) {
+  const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
+  if (node.ok()) (*node)->resp_port = change.port;
+  return node.status();
+}
+
+absl::Status ApplyPlacementChange(const SetKeptSpares& change,
+                                  ClusterMap* map) {
+  if (change.count > kMaxKeptSpares) {
+    return absl::InvalidArgumentError("keep_spares is too large");
+  }
+  map->keep_spares = change.count;
+  return absl::OkStatus();
+}
+
 absl::Status ApplyPlacementChange(const SetLeaderZone& change,
                                   ClusterMap* map) {
   absl::Status status = CheckZone(change.zone);

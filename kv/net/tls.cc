@@ -161,10 +161,12 @@ std::vector<std::string> TlsContext::ListedRevocations() const {
   return state()->revocation_ids;
 }
 
-void TlsContext::SetRevocations(std::vector<std::string> sorted_ids) {
+void TlsContext::AddRevocations(const std::vector<std::string>& sorted_ids) {
   const std::lock_guard lock(mutex_);
-  if (sorted_ids == revocations_) return;
-  revocations_ = std::move(sorted_ids);
+  if (std::ranges::includes(revocations_, sorted_ids)) return;
+  std::vector<std::string> all;
+  std::ranges::set_union(revocations_, sorted_ids, std::back_inserter(all));
+  revocations_ = std::move(all);
   standing_epoch_.store(NewStandingEpoch());
 }
 

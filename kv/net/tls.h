@@ -89,8 +89,8 @@ class TlsContext {
   // The x509::RevocationId() of each entry in the lists that a known CA has
   // signed, sorted.
   std::vector<std::string> ListedRevocations() const;
-  // Certificates that count as revoked, whatever the lists say.
-  void SetRevocations(std::vector<std::string> sorted_ids);
+  // These certificates count as revoked from now on, whatever the lists say.
+  void AddRevocations(const std::vector<std::string>& sorted_ids);
 
   // OK, or UNAUTHENTICATED: a certificate of the chain has expired or was
   // revoked, or its CA is no longer trusted.

@@ -33,6 +33,7 @@ uint32_t LowestLevelOf(const ClusterMap& map, const DirectoryChange& change) {
           change)) {
     return 8;
   }
+  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations>(change)) return 15;
   return IsOneOf<ChangeStandby, SpreadOverHosts>(change) ? 14 : 0;
 }
 

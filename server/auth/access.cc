@@ -67,6 +67,12 @@ absl::Status CheckRoles(const Principal& principal, const kv::Request& request,
                                              : Lacks(principal, role, "");
 }
 
+bool Access::IsWithdrawn(const Caller& caller) const {
+  if (caller == nullptr || tls_ == nullptr) return false;
+  return caller->token.empty() ? !tls_->CheckNotRevoked(*caller).ok()
+                               : map_()->FindToken(caller->token) == nullptr;
+}
+
 absl::StatusOr<Caller> Access::OfToken(absl::string_view text) const {
   if (tls_ == nullptr) {
     return absl::UnauthenticatedError(

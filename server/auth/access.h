@@ -72,6 +72,9 @@ class Access {
   bool IsStale(const Caller& caller) const {
     return caller != nullptr && tls_ != nullptr && tls_->IsStale(*caller);
   }
+  // The caller's token was removed, or its certificate revoked. Its open
+  // connections are closed.
+  bool IsWithdrawn(const Caller& caller) const;
   // The owner of this token, for every protocol; white space around it is
   // ignored. UNAUTHENTICATED: it is unknown, or there is no TLS.
   absl::StatusOr<Caller> OfToken(absl::string_view text) const;

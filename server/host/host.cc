@@ -166,6 +166,9 @@ class Host::Impl final : public Host {
                               DirectoryDone done) override {
     directory_.Propose(change, std::move(done));
   }
+  void SendDirectoryChange(const kv::DirectoryChange& change) override {
+    directory_.Send(change);
+  }
   void Recover(absl::string_view request, RecoverDone done) override {
     recovery_.Handle(request, std::move(done));
   }

@@ -78,15 +78,13 @@ Discovered EnterRunningCluster(const Discovery& discovery,
       discovery.expect > 0 && map->nodes.size() >= discovery.expect) {
     // A map lists its founders first.
     kv::ClusterFile founders = own;
-    founders.hash_tags = map->slot_function == kv::SlotFunction::kTag;
     founders.servers.resize(discovery.expect);
     for (size_t i = 0; i < discovery.expect; ++i) {
       founders.servers[i] = LineOfNode(map->nodes[i]);
     }
-    const kv::ClusterMap first = kv::InitialClusterMap(founders);
-    if (first.cluster_id == map->cluster_id &&
-        first.FindNode(known->id) != nullptr) {
-      return FoundWith(std::move(founders));
+    auto first = kv::AsCreated(std::move(founders), map->cluster_id);
+    if (first && kv::InitialClusterMap(*first).FindNode(known->id) != nullptr) {
+      return FoundWith(*std::move(first));
     }
   }
   Discovered join;

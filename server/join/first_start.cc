@@ -222,6 +222,9 @@ std::string DescribeDifference(const kv::ClusterMap& own,
                             ? "off there and on here"
                             : "on there and off here");
   }
+  if (own.groups.size() != theirs.groups.size()) {
+    return absl::StrCat(begin, "keep_spares differs");
+  }
   for (size_t i = 0; i < own.groups.size(); ++i) {
     if (own.groups[i].members == theirs.groups[i].members) continue;
     return absl::StrCat(

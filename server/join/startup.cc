@@ -215,7 +215,7 @@ void Startup::Resume() {
       (identity.address != listen() || !FileNamesAnother(*saved_))) {
     TakeNames(*saved_);
   }
-  KeepHashTagsOf(identity.cluster_id);
+  KeepFirstChoicesOf(identity.cluster_id);
   const bool was_single = kv::BeganAsSingle(identity.cluster_id, identity.node);
   if (identity.address != listen()) {
     return Fail(WrongDirectory(absl::StrCat(
@@ -455,7 +455,7 @@ void Startup::JoinAsNew(const Map& map) {
 
 void Startup::Decide(StartDecision::Kind kind, const Map& map) {
   const Identity& identity = identity_.value();
-  KeepHashTagsOf(identity.cluster_id);
+  KeepFirstChoicesOf(identity.cluster_id);
   StartDecision decision;
   decision.kind = kind;
   decision.map = map;
@@ -577,14 +577,12 @@ void Startup::UseFile(kv::ClusterFile file) {
   in_file_ = file_map_->FindNode(options_.listen);
 }
 
-// hash_tags counts only at a cluster's first start. So if the file differs from
-// the one that created this cluster only in that, it is taken as that file.
-void Startup::KeepHashTagsOf(uint64_t cluster_id) {
+// Some choices count only at a cluster's first start. So if the file differs
+// from the one that created this cluster only in those, it is taken as that.
+void Startup::KeepFirstChoicesOf(uint64_t cluster_id) {
   if (file_map_->cluster_id == cluster_id) return;
-  kv::ClusterFile other = options_.cluster;
-  other.hash_tags = file_map_->slot_function == kv::SlotFunction::kHash;
-  if (kv::InitialClusterMap(other).cluster_id == cluster_id) {
-    UseFile(std::move(other));
+  if (auto first = kv::AsCreated(options_.cluster, cluster_id)) {
+    UseFile(*std::move(first));
   }
 }
 

@@ -92,7 +92,7 @@ class Startup : public StartMachine {
   void Withdraw();
   void Note(LogLevel level, EventType type, std::string text);
   void UseFile(kv::ClusterFile file);
-  void KeepHashTagsOf(uint64_t cluster_id);
+  void KeepFirstChoicesOf(uint64_t cluster_id);
   bool TakeNames(const kv::ClusterMap& map);
   bool FileNamesAnother(const kv::ClusterMap& map) const;
   bool UsesVoucher() const;

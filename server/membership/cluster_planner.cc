@@ -288,7 +288,8 @@ ClusterPlanner::Change ClusterPlanner::Form(const View& view) {
     times.push_back(view.waits.Spare(spare));
     if (times.back() >= options_.calm_ticks) open.push_back(spare);
   }
-  size_t needed = map.group_size + options_.keep_spares;
+  size_t needed =
+      map.group_size + options_.keep_spares.value_or(map.keep_spares);
   if (times.size() < needed) return std::nullopt;
   // Silent voters will need others in their places, which takes a majority.
   absl::flat_hash_set<raft::NodeId> silent;

@@ -94,8 +94,8 @@ struct PlannerOptions {
   uint64_t space_ticks = 50;
   // A change is sent to the directory again after so long without a new map.
   uint64_t repeat_ticks = 50;
-  // Spares that no group is formed of.
-  size_t keep_spares = 0;
+  // Spares that no group is formed of. Empty: as many as the map says.
+  std::optional<uint32_t> keep_spares;
   // See kv::NeedsMoreLeaders. 0: there are never more.
   double leader_processors = 0;
   uint64_t tick_ms = 20;  // for people

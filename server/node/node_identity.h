@@ -37,6 +37,8 @@ class NodeIdentity {
   DataDirectory* directory() const { return membership_.directory.get(); }
   MapHolder* maps() { return &maps_; }
   const Credentials& credentials() const { return credentials_; }
+  // Null without TLS.
+  TlsContext* tls() const { return access_->tls().get(); }
   SecurityMonitor* security() const { return security_.get(); }
   AuditLog* audit_log() const { return audit_log_.get(); }
   // Where this server listens.

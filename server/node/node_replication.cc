@@ -15,6 +15,7 @@
 #include "server/join/node_questions.h"
 #include "server/log/logging.h"
 #include "server/membership/map_events.h"
+#include "server/membership/own_reports.h"
 #include "server/os/local_address.h"
 #include "server/os/process_end.h"
 
@@ -69,6 +70,7 @@ void NodeReplication::KeepMaps() {
   maps_.Listen([this] {
     map_saver_->OnNewMap();
     KeepLevel();
+    ApplyRevocations();
     if (maps_.Get()->AllServersHaveRun() && !vouched_deleted_.exchange(true)) {
       background_->Run([this] { directory_->DeleteVouched(); });
     }
@@ -76,6 +78,30 @@ void NodeReplication::KeepMaps() {
   });
   map_saver_->OnNewMap();
   KeepLevel();
+  ApplyRevocations();
+}
+
+void NodeReplication::ApplyRevocations() const {
+  if (TlsContext* const tls = identity_->tls()) {
+    tls->AddRevocations(maps_.Get()->revocations);
+  }
+}
+
+void NodeReplication::ReportOwnFiles(const kv::ClusterMap& map) {
+  const kv::ClusterFile& file = config_.membership.cluster;
+  std::vector<std::string> revocations;
+  if (TlsContext* const tls = identity_->tls()) {
+    revocations = tls->ListedRevocations();
+  }
+  for (const auto& change : OwnReports(map, self_.id, file, revocations)) {
+    host_->SendDirectoryChange(change);
+  }
+  // Only the leader's proposal counts, so files that differ do not take turns.
+  const uint32_t spares = file.keep_spares.value_or(map.keep_spares);
+  if (map.stores_files() && spares != map.keep_spares) {
+    host_->ProposeDirectoryChange(kv::SetKeptSpares{spares},
+                                  [](const DirectoryAnswer&) {});
+  }
 }
 
 void NodeReplication::KeepLevel() {
@@ -170,6 +196,7 @@ void NodeReplication::LookAfter() {
   forwarder_->Tick(MonotonicTime());
   const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
   token_log_.Look(*map, absl::Now());
+  ReportOwnFiles(*map);
   for (const MapEvent& event : MapEvents(*logged_map_, *map, self_.id)) {
     LogInfo(event.type, event.text);
   }

@@ -77,6 +77,8 @@ class NodeReplication {
   ReadinessSources MakeReadinessSources();
   // Saves the feature level before anything of that level is stored here.
   void KeepLevel();
+  void ApplyRevocations() const;
+  void ReportOwnFiles(const kv::ClusterMap& map);
   // The periodic work of the background thread.
   void LookAfter();
   void RecordHistory();

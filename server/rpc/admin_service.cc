@@ -72,6 +72,7 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("SetGroupSize", &AdminService::SetGroupSize);
   AddMethod("SetToken", &AdminService::SetToken);
   AddMethod("RemoveToken", &AdminService::RemoveToken);
+  AddMethod("RevokeCertificates", &AdminService::RevokeCertificates);
   AddMethod("ListTokens", &AdminService::ListTokens);
   AddMethod("AddNamespace", &AdminService::AddNamespace);
   AddMethod("ChangeNamespace", &AdminService::ChangeNamespace);

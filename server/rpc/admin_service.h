@@ -107,6 +107,8 @@ class AdminService {
   void SetToken(UnaryCall<v1::SetTokenRequest, v1::SetTokenResponse>* call);
   void RemoveToken(
       UnaryCall<v1::RemoveTokenRequest, v1::RemoveTokenResponse>* call);
+  void RevokeCertificates(UnaryCall<v1::RevokeCertificatesRequest,
+                                    v1::RevokeCertificatesResponse>* call);
   void ListTokens(
       UnaryCall<v1::ListTokensRequest, v1::ListTokensResponse>* call);
   void AddNamespace(

@@ -1,5 +1,8 @@
-// Admin.SetToken, RemoveToken and ListTokens.
+// Admin.SetToken, RemoveToken, ListTokens and RevokeCertificates.
 #include <algorithm>
+#include <ranges>
+#include <set>
+#include <string>
 
 #include "kv/directory/directory.h"
 #include "server/rpc/admin_answer.h"
@@ -54,6 +57,24 @@ void AdminService::RemoveToken(
            if (!there)
              return absl::NotFoundError("there is no token with that name");
            return kv::RemoveToken{name};
+         });
+}
+
+void AdminService::RevokeCertificates(
+    UnaryCall<v1::RevokeCertificatesRequest, v1::RevokeCertificatesResponse>*
+        call) {
+  const auto ids =
+      std::ranges::to<std::set<std::string>>(call->request().ids());
+  Change(call,
+         [change = kv::AddRevocations{{ids.begin(), ids.end()}}](
+             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
+           if (!map.stores_files()) {
+             return absl::FailedPreconditionError(
+                 "some servers still run 0.6.0; upgrade them first");
+           }
+           absl::Status sound = kv::CheckRevocations(change.ids);
+           if (!sound.ok()) return sound;
+           return change;
          });
 }
 

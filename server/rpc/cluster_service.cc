@@ -7,12 +7,15 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "kv/net/certificates.h"
 #include "kv/request/backup_status.h"
 #include "kv739/version.h"
 #include "server/auth/prefix_visibility.h"
 #include "server/log/log_memory.h"
 #include "server/log/logging.h"
 #include "server/log/slow_log.h"
+#include "server/membership/own_reports.h"
 #include "server/rpc/grpc_status.h"
 #include "server/rpc/history.h"
 
@@ -162,6 +165,16 @@ void EncodeNamespaceUsage(const NamespaceStats& stats,
   out->set_indexed(stats.indexed);
 }
 
+std::string TrustHash(const TlsContext& tls, const kv::ClusterMap& map) {
+  std::vector<std::string> parts =
+      UnstoredRevocations(map, tls.ListedRevocations());
+  for (pki::CertificateInfo& ca : pki::ParseCertificates(tls.texts().ca)) {
+    parts.push_back(std::move(ca.pem));
+  }
+  std::ranges::sort(parts);
+  return HashToken(absl::StrJoin(parts, ""));
+}
+
 }  // namespace
 
 void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
@@ -171,12 +184,14 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
   out->set_epoch(map.epoch);
   out->set_groups_per_five(map.groups_per_five);
   out->set_group_size(map.group_size);
+  out->set_keep_spares(map.keep_spares);
   for (const kv::NodeInfo& node : map.nodes) {
     v1::Node* n = out->add_nodes();
     n->set_id(node.id.value());
     n->set_address(node.address.ToString());
     n->set_metrics_port(node.metrics_port);
     n->set_http_port(node.http_port);
+    n->set_resp_port(node.resp_port);
     n->set_zone(node.zone);
     n->set_state(static_cast<v1::NodeState>(node.state));
   }
@@ -400,6 +415,9 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
     out->set_converting(state.converting);
     out->set_pending_files(state.pending_files);
     out->set_pending_bytes(state.pending_bytes);
+  }
+  if (const auto& tls = loop_->dispatcher()->access().tls()) {
+    call->response().set_trust(TrustHash(*tls, *loop_->handler()->map()));
   }
   if (node_.strangers != nullptr) {
     for (const auto& [host, sentence] : node_.strangers->Recent())

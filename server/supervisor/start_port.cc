@@ -132,6 +132,7 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
       }
       Learn(SavedMap(found->settings, data_));
       Learn(running);
+      access_->tls()->AddRevocations(NewestKnown()->revocations);
     }
     absl::Status may = callers->Check(context, CallerMust::kBeOperator);
     const auto wanted = metadata.find(kClusterMetadata);

@@ -176,6 +176,13 @@ void Change(Input* in) {
           change = kv::SpreadOverHosts{};
         } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 200) {
           change = kv::SetGroupSize{static_cast<uint32_t>(in->Below(7))};
+        } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 190) {
+          change = kv::SetRespPort{node(), in->Byte()};
+        } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 180) {
+          change = kv::SetKeptSpares{in->Byte() * 8u};
+        } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 160) {
+          change = kv::AddRevocations{
+              {std::string(15 + in->Below(2), static_cast<char>(in->Byte()))}};
         }
         break;
       case 15:

@@ -508,6 +508,24 @@ void AddEncryptionNotice(const ClusterAnswers& answers, ClusterView* view) {
       "status`");
 }
 
+// Names the servers that differ from the most common choice.
+void AddTrustNotice(const ClusterAnswers& answers, ClusterView* view) {
+  std::map<std::string, std::vector<std::string>> servers;
+  for (const ServerAnswer& server : answers.servers) {
+    if (!server.status.ok() || server.response.trust().empty()) continue;
+    servers[server.response.trust()].push_back(server.address);
+  }
+  const auto common = std::ranges::max_element(
+      servers, {}, [](const auto& entry) { return entry.second.size(); });
+  for (const auto& [trust, addresses] : servers) {
+    if (trust == common->first) continue;
+    view->notices.push_back(absl::StrCat(
+        "the CAs or revocation lists of ", absl::StrJoin(addresses, ", "),
+        " differ from those of ", common->second.front(),
+        "; copy the same cluster.pem or TLS files to all servers"));
+  }
+}
+
 // A server that has left is in the view only if the cluster file lists it. One
 // line of addresses, or a list from DNS, is not meant to name all servers.
 void AddFileNotice(const kv::ClusterFile& file, ClusterView* view) {
@@ -523,16 +541,16 @@ void AddFileNotice(const kv::ClusterFile& file, ClusterView* view) {
 }
 
 // Says why some servers are in no group, and what would put them to work.
-void AddSpareNotice(const kv::ClusterFile& file, ClusterView* view) {
+void AddSpareNotice(int64_t kept, ClusterView* view) {
   const int64_t spares =
       std::ranges::count_if(view->servers, [](const ServerView& server) {
         return server.spare && (server.reachable || server.heard);
       });
   if (spares == 0) return;
-  const int64_t missing = view->group_size + file.keep_spares - spares;
+  const int64_t missing = view->group_size + kept - spares;
   const int64_t usable =
       std::ranges::count(view->servers, "active", &ServerView::membership) -
-      file.keep_spares;
+      kept;
   std::string& text = view->notices.emplace_back(
       Count(spares, "spare") + " can replace failed voters; ");
   if (std::ranges::any_of(view->groups, [&](const GroupView& group) {
@@ -691,8 +709,9 @@ ClusterView BuildView(const ClusterAnswers& answers,
     AddWarnings(answers, &view);
     const std::ptrdiff_t server_problems = std::ssize(view.problems);
     AddEncryptionNotice(answers, &view);
+    AddTrustNotice(answers, &view);
     AddFileNotice(file, &view);
-    AddSpareNotice(file, &view);
+    AddSpareNotice(answers.map->keep_spares(), &view);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {
       slots[range.group()] += range.last() - range.first() + 1;

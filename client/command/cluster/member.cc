@@ -153,13 +153,11 @@ int MemberList(Context& context) {
   return kOk;
 }
 
-// The map lacks keep_spares and resp=, so these come from the present file.
 int MemberFile(Context& context) {
   Survey cluster;
   if (const int code = FetchMap(context, &cluster, context.QuickTimeout()))
     return code;
   const v1::GetMapResponse& map = *cluster.answers.map;
-  const kv::ClusterFile& file = cluster.client->file();
   std::string text = map.hash_tags() ? "" : "hash_tags=off\n";
   if (map.groups_per_five() > 1) {
     absl::StrAppend(&text, "groups_per_five=", map.groups_per_five(), "\n");
@@ -167,14 +165,10 @@ int MemberFile(Context& context) {
   if (cluster.view.group_size != kv::kDefaultGroupSize) {
     absl::StrAppend(&text, "group_size=", cluster.view.group_size, "\n");
   }
-  if (file.keep_spares > 0) {
-    absl::StrAppend(&text, "keep_spares=", file.keep_spares, "\n");
+  if (map.keep_spares() > 0) {
+    absl::StrAppend(&text, "keep_spares=", map.keep_spares(), "\n");
   }
   std::set<std::pair<std::string, uint32_t>> used;
-  std::map<std::string, uint32_t> resp_ports;
-  for (const kv::ServerLine& line : file.servers)
-    resp_ports[line.address.ToString()] = line.resp_port;
-  const size_t listed = resp_ports.size();  // the lookups below add the others
   for (const v1::Node& node : map.nodes()) {
     if (node.state() == v1::LEFT) continue;
     text += node.address();
@@ -182,7 +176,7 @@ int MemberFile(Context& context) {
         node.address().substr(0, node.address().rfind(':'));
     for (auto [name, port] : {std::pair{" metrics=", node.metrics_port()},
                               {" http=", node.http_port()},
-                              {" resp=", resp_ports[node.address()]}}) {
+                              {" resp=", node.resp_port()}}) {
       if (port == 0) continue;
       // An edited file may have given a server the port that the map has here.
       while (!used.emplace(host, port).second) ++port;
@@ -190,10 +184,6 @@ int MemberFile(Context& context) {
     }
     absl::StrAppend(&text, node.zone().empty() ? "" : " zone=", node.zone(),
                     "\n");
-  }
-  if (resp_ports.size() > listed && context.io.err_terminal) {
-    context.io.err << "kv739: note: the present file lacks members; if they "
-                      "use resp= or keep_spares, add that to the new file\n";
   }
   context.Show(text, {{"epoch", cluster.view.epoch}, {"file", text}});
   return kOk;

@@ -295,6 +295,14 @@ absl::Status CaDirectory::RenewFile(const std::string& path, int days) {
   return status.ok() ? WritePemFile(path, *renewed, kPublicMode) : status;
 }
 
+absl::StatusOr<std::vector<std::string>> CaDirectory::RevocationIds() const {
+  const absl::StatusOr<pki::KeyPair> ca = ReadCa();
+  if (!ca.ok()) return ca.status();
+  const absl::StatusOr<std::string> lists = ReadOptionalPemFile(list_path());
+  if (!lists.ok()) return lists.status();
+  return pki::RevocationIds(ca->certificate, *lists);
+}
+
 absl::Status CaDirectory::RevokeFile(const std::string& path) {
   const absl::StatusOr<std::string> pem = ReadPemFile(path);
   if (!pem.ok()) return pem.status();

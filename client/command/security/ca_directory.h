@@ -57,6 +57,9 @@ class CaDirectory {
   // revoked, a CA's, or not signed by a CA of this directory.
   absl::Status RenewFile(const std::string& path, int days);
   absl::Status RevokeFile(const std::string& path);
+  // Of all that is revoked, in the form that a cluster stores.
+  absl::StatusOr<std::vector<std::string>> RevocationIds() const;
+  bool has_cluster_pem() const { return !cluster_pem_.empty(); }
 
  private:
   absl::StatusOr<pki::KeyPair> ReadCa() const;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/command/cluster/survey.h"
 #include "client/command/commands.h"
 #include "client/command/security/ca_directory.h"
 #include "client/command/security/cluster_pem_file.h"
@@ -256,12 +257,31 @@ int CertRenew(Context& context, const CertArguments& arguments) {
   return exit;
 }
 
+// The servers of a cluster.pem read no revocation list, so they must be told.
+int SendRevocations(Context& context, const CaDirectory& directory) {
+  const auto ids = directory.RevocationIds();
+  if (!ids.ok()) return CertFailure(context, ids.status());
+  Survey cluster;
+  if (const int code = FindDirectoryLeader(context, &cluster)) {
+    return context.Fail(code,
+                        "the certificate is still accepted; repeat this "
+                        "command when the cluster answers");
+  }
+  v1::RevokeCertificatesRequest request;
+  request.mutable_ids()->Add(ids->begin(), ids->end());
+  return MakeChange<v1::RevokeCertificatesResponse>(
+      context, cluster, "cannot revoke the certificate", request);
+}
+
 int CertRevoke(Context& context, const CertArguments& arguments) {
   const CertificateLocation at = Locate(arguments, arguments.names.front());
   CaDirectory directory(at.directory, context.io.env);
   const absl::Status status = directory.RevokeFile(at.file);
   if (!status.ok()) return CertFailure(context, status);
   context.changed = true;
+  if (directory.has_cluster_pem()) {
+    if (const int code = SendRevocations(context, directory)) return code;
+  }
   if (context.options.json) {
     context.Print({{"list", directory.list_path()}});
     return kOk;
@@ -270,9 +290,12 @@ int CertRevoke(Context& context, const CertArguments& arguments) {
   context.io.out << "revoked " << at.file
                  << (summary.ok() && summary->is_ca
                          ? " and all certificates that this CA signed"
-                         : "")
-                 << "; to apply this, copy " << directory.list_path()
-                 << " to each server's tls.revoked file" << std::endl;
+                         : "");
+  if (!directory.has_cluster_pem()) {
+    context.io.out << "; to apply this, copy " << directory.list_path()
+                   << " to the servers' tls.revoked file";
+  }
+  context.io.out << std::endl;
   return kOk;
 }
 
@@ -360,8 +383,8 @@ void AddCert(Command* app) {
   add_days(renew, "Days until expiry (default: same lifetime as before)");
   renew->footer(kRenewHelp);
   for (CLI::App* verb :
-       {add("revoke", "Revoke a certificate by adding it to revoked.crl",
-            {"kv739 cert revoke ann.crt"}, CertRevoke),
+       {add("revoke", "Revoke a certificate", {"kv739 cert revoke ann.crt"},
+            CertRevoke),
         add("show", "Show a certificate's name, roles and expiry date",
             {"kv739 cert show ann.crt"}, CertShow)}) {
     verb->add_option("FILE", a->names, "Certificate file")

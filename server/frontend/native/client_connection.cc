@@ -66,6 +66,12 @@ void ClientConnection::SendAway() {
   EndIfDone();
 }
 
+void ClientConnection::CheckCaller() {
+  if (owner_->dispatcher()->access().IsWithdrawn(sender_.requester.caller)) {
+    SendAway();
+  }
+}
+
 void ClientConnection::EndIfDone() {
   {
     const std::lock_guard lock(mutex_);

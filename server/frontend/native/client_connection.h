@@ -72,6 +72,8 @@ class ClientConnection final
   // Ends as soon as no operation is in flight. Until then it takes further
   // ones, because a long poll may be waiting at a group that still works.
   void SendAway();
+  // Sends a caller away whose token or certificate was withdrawn.
+  void CheckCaller();
   void End(const absl::Status& why);
   // It holds large events, and has sent nothing since the last call.
   bool IsStalled();

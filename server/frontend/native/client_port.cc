@@ -32,17 +32,18 @@ void ClientPort::Accept(Stream stream) {
 void ClientPort::Start(RequestHandler* handler) {
   poller_.Post([this, handler] {
     handler_ = handler;
-    EndStalled();
+    CheckConnections();
   });
 }
 
-void ClientPort::EndStalled() {
+void ClientPort::CheckConnections() {
   poller_.After(absl::Nanoseconds(SendBudget::kStalledNanos),
-                [this] { EndStalled(); });
-  if (!options_.limits.events->IsScarce()) return;
+                [this] { CheckConnections(); });
+  const bool is_scarce = options_.limits.events->IsScarce();
   const auto connections = connections_;
   for (const auto& connection : connections) {
-    if (!connection->IsStalled()) continue;
+    connection->CheckCaller();
+    if (!is_scarce || !connection->IsStalled()) continue;
     connection->End(absl::ResourceExhaustedError(
         "unread watch events use too much memory"));
   }

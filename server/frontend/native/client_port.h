@@ -53,7 +53,7 @@ class ClientPort final : public ClientConnection::Owner {
   void OnEnded(ClientConnection* connection, const absl::Status& why) override;
   void OnUnfinished(ClientConnection* connection, size_t bytes) override;
   void EndTurn();
-  void EndStalled();
+  void CheckConnections();
 
   const std::shared_ptr<RpcShared> shared_;
   Clock* const clock_;

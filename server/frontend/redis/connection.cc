@@ -365,7 +365,13 @@ void Connection::CheckTime(absl::Duration now) {
       if (waited > options.handshake_time) Close();
       return;
     case State::kOpen:
-      if (waited > options.stall_time) OnStall();
+      if (!input_ended_ && session_ != nullptr &&
+          access().IsWithdrawn(
+              session_->client().identity->sender.requester.caller)) {
+        EndInput();
+      } else if (waited > options.stall_time) {
+        OnStall();
+      }
       return;
     case State::kLeaving:
     case State::kClosed:

@@ -436,6 +436,39 @@ class Rules(HostsCase):
         self.assertNotEqual(result.returncode, 0, result)
         self.assertIn(text, result.stdout)
 
+    def test_a_withdrawn_caller_is_shut_out_of_all_servers(self) -> None:
+        self.start_cluster(self.set_up_all(SERVERS))
+        site = self.site
+        site.kv739("cert", "user", "bob", "--role", "writer")
+        token = json.loads(site.kv739("--json", "token", "add", "app", "--role", "writer",
+                                      "--write-ca", "ca.crt").stdout)["token"]
+        bob = ("--ca", "ca.crt", "--cert", "bob.crt", "--key", "bob.key")
+        site.kv739(*bob, "put", "key", "value")
+        for server, credentials, withdrawal in (
+                ("db1", "--cert bob.crt --key bob.key", ("cert", "revoke", "bob.crt")),
+                ("db2", f"--no-auth-warning -a {token}", ("token", "remove", "app"))):
+            with subprocess.Popen(
+                    site.app.command(f"exec redis-cli -h {server} --tls --cacert ca.crt"
+                                     f" {credentials} subscribe news"),
+                    env=site.environment, stdout=subprocess.PIPE, text=True) as subscriber:
+                try:
+                    self.assertEqual(subscriber.stdout.readline(), "subscribe\n")
+                    site.kv739(*withdrawal)
+                    subscriber.wait(fixture.TIMEOUT_S)
+                finally:
+                    subscriber.kill()
+        for server in SERVERS:
+            self.refused("was revoked", "-c", server, *bob, "get", "key")
+
+    def test_the_cluster_stores_what_its_file_says(self) -> None:
+        lines = ["keep_spares=2", f"{SERVERS[0]} resp=7000", *SERVERS[1:]]
+        hosts = self.set_up_all(SERVERS)
+        for host in hosts:
+            host.write(CLUSTER_FILE, "\n".join(lines) + "\n")
+        self.start_cluster(hosts)
+        fixture.wait_for("both in the file", lambda: re.search(
+            r"(?s)keep_spares=2\n.* resp=7000\n", self.site.kv739("member", "file").stdout))
+
     def test_a_start_needs_the_permission_of_a_stop(self) -> None:
         self.use_own_certificates()
         self.start_cluster(self.set_up_all(SERVERS))

@@ -94,7 +94,8 @@ kv739_tests(server_tests
     membership/group_keeper_model_test.cc membership/leader_balance_test.cc
     membership/cluster_planner_test.cc membership/lost_group_test.cc membership/room_reports_test.cc
     membership/removal_plan_test.cc membership/zones_test.cc membership/hosts_test.cc
-    membership/load_reports_test.cc membership/peer_levels_test.cc membership/peer_watch_test.cc
+    membership/load_reports_test.cc membership/own_reports_test.cc
+    membership/peer_levels_test.cc membership/peer_watch_test.cc
     membership/neighbors_test.cc base/released_bytes_test.cc
     membership/server_health_test.cc membership/link_watch_test.cc membership/group_size_test.cc
     membership/directory_client_test.cc metrics/metrics_page_test.cc metrics/condition_test.cc

@@ -46,6 +46,25 @@ TEST(ClusterMap, ConsecutiveFivesFormGroupsAndTheRestIsSpare) {
   }
 }
 
+TEST(ClusterMap, ANewClusterKeepsItsSparesAndIsRecognizedWithoutThem) {
+  ClusterFile file = *ParseClusterFile(
+      "group_size=3\na:1\nb:1\nc:1\nd:1\ne:1\nf:1\ng:1\n", "test");
+  const uint64_t of_old_release = InitialClusterMap(file).cluster_id;
+  for (const auto& [kept, groups] :
+       {std::pair{0u, 2u}, {1u, 2u}, {2u, 1u}, {3u, 1u}, {100u, 1u}}) {
+    file.keep_spares = kept;
+    const ClusterFile first = ForNewCluster(file);
+    const ClusterMap map = InitialClusterMap(first);
+    EXPECT_EQ(map.groups.size(), groups) << kept;
+    EXPECT_EQ(InitialClusterMap(AsCreated(first, of_old_release).value())
+                  .groups.size(),
+              2u);
+    file.keep_spares.reset();
+    EXPECT_EQ(InitialClusterMap(AsCreated(file, map.cluster_id).value()), map);
+  }
+  EXPECT_FALSE(AsCreated(file, 1));
+}
+
 TEST(ClusterMap, EveryFiveHasItsSiblings) {
   for (int servers = 3; servers <= 16; ++servers) {
     const ClusterMap one = MapOf(servers);

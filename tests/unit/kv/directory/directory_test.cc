@@ -1119,6 +1119,16 @@ TEST(DirectoryCodec, ARaiseWithAbsentServersIsRememberedUntilAllHaveRun) {
                    ->has_unseen_servers);
 }
 
+TEST(DirectoryCodec, TheChangesForFilesKeepTheirBytes) {
+  const auto hex = [](const DirectoryChange& change) {
+    return absl::BytesToHexString(EncodeDirectoryChange(change));
+  };
+  EXPECT_EQ(hex(SetRespPort{raft::NodeId(1), 6379}),
+            "01260100000000000000eb31");
+  EXPECT_EQ(hex(SetKeptSpares{3}), "012703");
+  EXPECT_EQ(hex(AddRevocations{{"ab"}}), "012801026162");
+}
+
 TEST(DirectoryCodec, MovesThatMakeNoSenseAreRefused) {
   const ClusterMap good = MapWithMoves();
   ASSERT_TRUE(CheckClusterMap(good).ok()) << CheckClusterMap(good);

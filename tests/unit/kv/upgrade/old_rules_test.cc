@@ -42,7 +42,8 @@ TEST(OldRules, EachChangeIsRejectedBelowItsLevel) {
       {MarkNamespace{}, 8},
       {ChangeStandby{}, 14},
       {SpreadOverHosts{}, 14},
-      {SetGroupSize{3}, 14}};
+      {SetGroupSize{3}, 14},
+      {SetKeptSpares{1}, 15}};
   for (const auto& [change, level] : levels) {
     const ClusterMap below = MapAt(level - 1);
     EXPECT_TRUE(
