@@ -175,7 +175,7 @@ void Context::Write(absl::string_view data) const {
     const size_t kept = std::min(data.find_first_of("\\\t\n"), data.size());
     absl::string_view text = data.substr(0, kept);
     if (data.substr(kept, 1) == "\n") absl::ConsumeSuffix(&text, "\r");
-    io.out << kv::Escape(text) << data.substr(kept, 1);
+    io.out << Escape(text) << data.substr(kept, 1);
     data.remove_prefix(std::min(kept + 1, data.size()));
   }
   io.out << data << std::flush;

@@ -263,7 +263,7 @@ int SendRevocations(Context& context, const CaDirectory& directory) {
   if (!ids.ok()) return CertFailure(context, ids.status());
   Survey cluster;
   if (const int code = FindDirectoryLeader(context, &cluster)) {
-    return context.Fail(code,
+    return context.Fail(static_cast<ExitCode>(code),
                         "the certificate is still accepted; repeat this "
                         "command when the cluster answers");
   }
