@@ -1,6 +1,10 @@
 # Benchmarks of parts. Those of whole clusters: `kv739 bench`, and compare.sh
 # for it side by side with etcd.
 
+# Google Benchmark's macros use __COUNTER__.
+set_property(TARGET benchmark::benchmark_main APPEND PROPERTY INTERFACE_COMPILE_OPTIONS
+  $<$<CXX_COMPILER_ID:Clang>:-Wno-c2y-extensions>)
+
 # Those that ./run bench runs and holds against baseline.json; each measures
 # the machine too (calibration.cc).
 function(kv739_benchmark name)

@@ -334,7 +334,7 @@ TEST_F(CertTest, Json) {
 
 class ClusterPemTest : public CertTest {
  protected:
-  void SetUp() override { ASSERT_EQ(Cluster({}).code, 0); }
+  void SetUp() override { ASSERT_EQ(Cluster({}).exit, 0); }
 
   Ran Cluster(std::vector<std::string> words) const {
     words.insert(words.begin(), {"cert", "cluster", Path("cluster.pem")});
@@ -359,7 +359,7 @@ TEST_F(ClusterPemTest, IsSecretAndNeverOverwritten) {
   EXPECT_THAT(Cluster({"--write-ca", Path("cluster.pem")}).err,
               HasSubstr("has a private key"));
   EXPECT_THAT(Cluster({"--retire-old"}).err, HasSubstr("has no old CA"));
-  ASSERT_EQ(Cluster({"--write-ca", Path("public.crt")}).code, 0);
+  ASSERT_EQ(Cluster({"--write-ca", Path("public.crt")}).exit, 0);
   EXPECT_EQ(Text("cluster.pem"), before);
   EXPECT_EQ(Text("public.crt"), pki::ParseCertificates(before).at(0).pem);
 
@@ -370,10 +370,10 @@ TEST_F(ClusterPemTest, IsSecretAndNeverOverwritten) {
 
 TEST_F(ClusterPemTest, OnlyNeighboringStepsOfARotationAcceptEachOther) {
   const auto leaked = Holder("leaked");
-  ASSERT_EQ(Cluster({"--rotate"}).code, 0);
+  ASSERT_EQ(Cluster({"--rotate"}).exit, 0);
   EXPECT_THAT(Cluster({"--rotate"}).err, HasSubstr("--retire-old"));
   const auto between = Holder("between");
-  ASSERT_EQ(Cluster({"--retire-old"}).code, 0);
+  ASSERT_EQ(Cluster({"--retire-old"}).exit, 0);
   const auto after = Holder("after");
   for (const auto& other : {leaked, after}) {
     EXPECT_TRUE(Accepts(*between, *other));
@@ -389,7 +389,7 @@ TEST_F(ClusterPemTest, AHolderKeepsItsCertificateUntilAWholeNewFileArrives) {
   EXPECT_TRUE(server->Refresh(/*force=*/true).ok());
   EXPECT_EQ(server->texts(), before);
 
-  ASSERT_EQ(Cluster({"--rotate"}).code, 0);
+  ASSERT_EQ(Cluster({"--rotate"}).exit, 0);
   const std::string next = Text("cluster.pem");
   for (size_t size = 0; size + 10 < next.size(); size += 37) {
     std::ofstream(Path("copy")) << next.substr(0, size);
@@ -402,7 +402,7 @@ TEST_F(ClusterPemTest, AHolderKeepsItsCertificateUntilAWholeNewFileArrives) {
 }
 
 TEST_F(ClusterPemTest, SignsTheCertificatesOfUsers) {
-  ASSERT_EQ(Cert({"user", "ann", "--role", "writer"}).code, 0);
+  ASSERT_EQ(Cert({"user", "ann", "--role", "writer"}).exit, 0);
   const auto server = Holder("copy");
   const auto ann = server->VerifyClient(Text("ann.crt"), /*resumed=*/false);
   ASSERT_TRUE(ann.ok()) << ann.status();

@@ -8,7 +8,7 @@
 namespace kv739::server {
 namespace {
 
-class OwnReportsTest : public testing::Test {
+class OwnReportsTest : public ::testing::Test {
  protected:
   OwnReportsTest() {
     for (const char* host : {"a", "b", "c"}) {
@@ -44,7 +44,7 @@ TEST_F(OwnReportsTest, ThePortAndTheRevocationsAreStoredOnce) {
   EXPECT_EQ(map_.nodes[0].resp_port, 7000);
   EXPECT_EQ(Report({Id(2)}), 0u);
   EXPECT_EQ(Report({Id(1)}), 1u);
-  EXPECT_THAT(map_.revocations, testing::ElementsAre(Id(1), Id(2)));
+  EXPECT_THAT(map_.revocations, ::testing::ElementsAre(Id(1), Id(2)));
 }
 
 TEST_F(OwnReportsTest, AServerThatItsFileLacksKeepsItsPort) {
