@@ -267,7 +267,7 @@ class Loader {
       if (!addr.ok()) return addr.status();
       if (rpc->port != addr->port) {
         found_.also_listen = also;
-        found_.hostless.also_listen = rpc->host.empty();
+        found_.hostless.also_listen = file_.rpc.text.starts_with(':');
       } else if (!addr->host.empty() && addr->host != rpc->host) {
         return InvalidAt(
             file_.rpc.place,
@@ -280,7 +280,7 @@ class Loader {
     const auto name = kv::Address::Parse(self.name.text);
     if (name.ok() && name->port != rpc->port) {
       found_.also_listen = also;
-      found_.hostless.also_listen = rpc->host.empty();
+      found_.hostless.also_listen = file_.rpc.text.starts_with(':');
     } else {
       self.addr = file_.rpc;
     }
@@ -325,8 +325,7 @@ class Loader {
     if (!bind.ok()) return bind.status();
     bind_ = *bind;
     if (bind_.empty()) return absl::OkStatus();
-    const auto listen = ParseListenAddress(said.addr);
-    found_.hostless.bind = listen.ok() && listen->host.empty();
+    found_.hostless.bind = said.addr.text.starts_with(':');
     return settings_.Set(FindSetting("server.bind"), bind_, said.addr.place);
   }
 

@@ -73,23 +73,44 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
     if (!access.ok()) return access.status();
     (*access)->SetLog(&log_);
     access_ = *std::move(access);
-    const std::vector<kv::Address> known = KnownServers(*found, data_);
-    const uint16_t port = kv::StartPortOf(server_).port;
-    for (const kv::Address& s : known) {  // A server's port is no start port.
-      if (s.port == port && IsLocalHost(s.host)) return absl::OkStatus();
-    }
-    const auto bind = ChooseBindAddress(settings.bind, server_, known);
-    if (!bind.ok()) return bind.status();
-    auto listener = StartWaitingServer(
-        absl::StrCat(bind->substr(0, bind->rfind(':')), ":", port), {}, 0,
-        access_, this);
+    const absl::StatusOr<std::string> address = ListenAddress(*found);
+    if (!address.ok()) return address.status();
+    opened_with_ = ChoicesOf(settings, *address);
+    if (address->empty()) return absl::OkStatus();
+    auto listener = StartWaitingServer(*address, {}, 0, access_, this);
     if (!listener.ok()) return listener.status();
     listener_ = *std::move(listener);
     monitor_.emplace(access_, std::make_shared<ReloadTrigger>());
     return absl::OkStatus();
   }
 
+  bool IsCurrent() const override {
+    const absl::StatusOr<Configuration> found = read_();
+    if (!found.ok()) return false;
+    const absl::StatusOr<std::string> address = ListenAddress(*found);
+    return address.ok() && ChoicesOf(found->settings, *address) == opened_with_;
+  }
+
  private:
+  static std::vector<std::string> ChoicesOf(const Settings& settings,
+                                            const std::string& address) {
+    return {address,          settings.tls_mode,
+            settings.tls_ca,  settings.tls_certificate,
+            settings.tls_key, settings.tls_revoked};
+  }
+
+  // Empty if the port is a server's, which is no start port.
+  absl::StatusOr<std::string> ListenAddress(const Configuration& found) const {
+    const std::vector<kv::Address> known = KnownServers(found, data_);
+    const uint16_t port = kv::StartPortOf(server_).port;
+    for (const kv::Address& s : known) {
+      if (s.port == port && IsLocalHost(s.host)) return "";
+    }
+    const auto bind = ChooseBindAddress(found.settings.bind, server_, known);
+    if (!bind.ok()) return bind.status();
+    return absl::StrCat(bind->substr(0, bind->rfind(':')), ":", port);
+  }
+
   grpc::Status StartServer(grpc::ServerContext* context,
                            const v1::StartServerRequest* request,
                            v1::StartServerResponse* response) override {
@@ -178,7 +199,8 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
   const std::string socket_;
   const ReadConfiguration read_;
   std::string tls_mode_;
-  mutable std::mutex mutex_;  // guards map_
+  std::vector<std::string> opened_with_;  // see ChoicesOf()
+  mutable std::mutex mutex_;              // guards map_
   SharedMap map_ = std::make_shared<const kv::ClusterMap>();
   AuditLog log_;
   std::shared_ptr<const Access> access_;

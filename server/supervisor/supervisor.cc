@@ -153,7 +153,8 @@ class Supervisor {
   }
 
   // A port stays open after the start, whose response is still to be sent. It
-  // is opened again at the next stop, because the settings may have changed.
+  // is opened again at the next stop only if the settings have changed, because
+  // closing it waits for its calls, which in turn wait for this thread.
   // Returns false if one has to be tried again.
   bool OpenStartPorts() {
     bool all_open = true;
@@ -161,7 +162,8 @@ class Supervisor {
     for (Child& child : children_) {
       const bool outlives = Waiting() || Running() > (child.pid != 0 ? 1 : 0);
       if (!outlives || signals_.stopping() ||
-          !std::exchange(child.needs_port, false)) {
+          !std::exchange(child.needs_port, false) ||
+          (child.port != nullptr && child.port->IsCurrent())) {
         continue;
       }
       child.port = nullptr;

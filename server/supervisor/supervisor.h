@@ -48,6 +48,9 @@ class StartPort {
       const SupervisedServer& server, const std::string& socket,
       ReadConfiguration read);
   virtual ~StartPort() = default;
+
+  // Whether Open() would now choose the same address and TLS settings.
+  virtual bool IsCurrent() const = 0;
 };
 
 struct SupervisorConfig {

@@ -77,9 +77,10 @@ class ModelRun {
                {KeyInGroup(owners, map->groups(1).id(), "hot/"),
                 KeyInGroup(owners, map->groups(2).id(), "hot/")}};
     begin_ = printed_ = Elapsed();
-    mover_.emplace(cluster_,
-                   std::set<uint32_t>{kv::HashSlotOf(shared_.hot_keys[0]),
-                                      kv::HashSlotOf(shared_.hot_keys[1])});
+    mover_.emplace(
+        cluster_, std::set<uint32_t>{
+                      kv::SlotOf(kv::SlotFunction::kTag, shared_.hot_keys[0]),
+                      kv::SlotOf(kv::SlotFunction::kTag, shared_.hot_keys[1])});
     for (const std::string& name : options_.checks) {
       checks_[name] = kChecks.at(name)(shared_);
       KV739_RETURN_IF_FAILED(Of(name, checks_[name]->Start()));

@@ -28,7 +28,7 @@ inline std::string KeyInGroup(const SlotOwners& owners, uint64_t group,
                               const std::string& prefix) {
   for (int i = 0;; ++i) {
     std::string key = absl::StrCat(prefix, i);
-    if (owners[kv::HashSlotOf(key)] == group) return key;
+    if (owners[kv::SlotOf(kv::SlotFunction::kTag, key)] == group) return key;
   }
 }
 

@@ -65,8 +65,8 @@ static void CheckLimits(void) {
   key[KV739_MAX_KEY] = 'k';
   CHECK(kv739_put(key, "v", old_value) == -1);
   CHECK(strstr(kv739_last_error(), "256") != NULL);
-  CHECK(kv739_put("", "v", old_value) == -1);
-  CHECK(kv739_get("", value) == -1);
+  CHECK(kv739_put("", "v", old_value) == 1);
+  CHECK(kv739_get("", value) == 0);
 }
 
 /* A value that other calls wrote and that does not fit. */
@@ -94,7 +94,7 @@ int main(int argc, char **argv) {
   CHECK(argc == 3);
   CheckBeforeInit();
   CHECK(kv739_init(argv[1]) == 0);
-  CHECK(kv739_init(argv[1]) == -1);
+  CHECK(kv739_init(argv[1]) == 0);
   CheckPutAndGet();
   CheckLimits();
   CheckTooLong(argv[1]);

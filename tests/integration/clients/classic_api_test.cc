@@ -35,7 +35,7 @@ TEST_F(ClassicApiTest, WorksInC) {
   EXPECT_EQ(kv739_get(std::string("cc"), value), 0);
   EXPECT_EQ(value, "");
   EXPECT_EQ(kv739_get(std::string("c\0c", 3), value), 1);
-  EXPECT_EQ(kv739_get(std::string(), value), -1);
+  EXPECT_EQ(kv739_get(std::string(), value), 0);
   EXPECT_EQ(kv739_shutdown(), 0);
 }
 

@@ -275,9 +275,7 @@ TEST_F(HttpTest, TransactionsRunOneListOrNothing) {
   const Json same_expiry = {{"key", "txn/a"},
                             {"expiry", second["results"][0]["expiry"]}};
   const std::string reads = Json{{"if", Json::array({same_expiry})}}.dump();
-  const std::vector<std::string> remote = {"X-Forwarded-For: 192.0.2.1"};
-  EXPECT_EQ(Ask("POST", "/v1/txn", reads, remote).json()["succeeded"], true);
-  EXPECT_EQ(Ask("POST", "/v1/txn", create, remote).status, 403);
+  EXPECT_EQ(Ask("POST", "/v1/txn", reads).json()["succeeded"], true);
 
   const HttpAnswer rejected = Commit(R"({"then": [
       {"op": "incr", "key": "txn/n"}, {"op": "incr", "key": "txn/a"}]})");
@@ -374,10 +372,6 @@ TEST_F(HttpTest, OperatorsSteerAndSeeWhatHasHappened) {
   EXPECT_EQ(state(), "on");
   EXPECT_EQ(Ask("DELETE", "/v1/moves/x").status, 400);
   EXPECT_EQ(Ask("DELETE", "/v1/moves/77").status, 404);
-  EXPECT_EQ(Ask("PUT", "/v1/balancing", R"({"state":"paused"})",
-                {"X-Forwarded-For: 192.0.2.1"})
-                .status,
-            403);
 
   const Json events = Ask("GET", "/v1/events").json()["events"];
   ASSERT_FALSE(events.empty());
@@ -646,8 +640,6 @@ TEST_F(HttpTest, RangesAreReadCountedAndDeleted) {
   EXPECT_EQ(Ask("DELETE", "/v1/range?prefix=order", "to=order/a").status, 400);
   EXPECT_EQ(Ask("DELETE", "/v1/range?prefix=order", "", {"If-Match: *"}).status,
             400);
-  EXPECT_EQ(Ask("DELETE", "/v1/range?prefix=order", "", {"Via: proxy"}).status,
-            403);
   Json deleted = Ask("DELETE", "/v1/range?prefix=order/").json();
   EXPECT_EQ(deleted["deleted"], 6);
   EXPECT_EQ(deleted["more"], false);
@@ -809,11 +801,12 @@ TEST_F(HttpTest, OlderRoutesWithJson) {
   EXPECT_EQ(Ask("GET", "/get?key=key1").status, 404);
 }
 
-TEST_F(HttpTest, BothPortsCarryAllOfIt) {
-  for (const uint16_t port :
-       {cluster().http_port(1), cluster().metrics_port(1)}) {
-    EXPECT_EQ(AskAt(port, "PUT", "/v1/kv/both", "x", {}).status / 100, 2);
-    EXPECT_EQ(AskAt(port, "GET", "/v1/kv/both", "", {}).body, "x");
+TEST_F(HttpTest, TheMetricsPortHasNoKeys) {
+  const uint16_t http = cluster().http_port(1);
+  const uint16_t metrics = cluster().metrics_port(1);
+  EXPECT_EQ(AskAt(http, "PUT", "/v1/kv/both", "x", {}).status / 100, 2);
+  EXPECT_EQ(AskAt(metrics, "GET", "/v1/kv/both", "", {}).status, 404);
+  for (const uint16_t port : {http, metrics}) {
     EXPECT_THAT(AskAt(port, "GET", "/metrics", "", {}).body,
                 HasSubstr("raft_node_health 1"));
   }

@@ -105,7 +105,7 @@ TEST_F(DamageTest, AValueThatChangedInTheStoreIsFoundAndPutRight) {
     auto engine = kv::OpenRocksEngine(cluster().data_dir(bad_) + "/db", {});
     ASSERT_TRUE(engine.ok()) << engine.status();
     std::string key;
-    kv::SetDataKey(raft::GroupId(0), kv::SlotFunction::kHash, Bulk::Key(7),
+    kv::SetDataKey(raft::GroupId(0), kv::SlotFunction::kTag, Bulk::Key(7),
                    &key);
     std::string record;
     auto found = (*engine)->Get(key, &record);

@@ -1,12 +1,11 @@
 #include "tests/integration/cluster/multi_group.h"
 
-#include <xxhash.h>
-
 #include <algorithm>
 #include <cstdio>
 #include <set>
 
 #include "absl/strings/str_cat.h"
+#include "kv/base/types.h"
 
 namespace kv739::test {
 namespace {
@@ -31,7 +30,7 @@ void MultiGroupTest::LoadSlots() {
 }
 
 uint64_t MultiGroupTest::GroupOf(const std::string& key) const {
-  return owners_.at(XXH3_64bits(key.data(), key.size()) >> 52);
+  return owners_.at(kv::SlotOf(kv::SlotFunction::kTag, key));
 }
 
 std::map<uint64_t, std::vector<std::string>> MultiGroupTest::KeysByGroup(

@@ -42,7 +42,7 @@ class CliTest : public ClusterTest {
     Expect({"get", "k"}, kOk, "one\n");
     const CommandResult again = Run({"put", "k", "two"});
     EXPECT_EQ(again.code, kOk);
-    EXPECT_THAT(again.error, HasSubstr("one"));
+    EXPECT_THAT(again.error, HasSubstr("old value of 3 bytes\n"));
     Expect({"get", "-o", "raw", "k"}, kOk, "two");
     Expect({"append", "k", "-and"}, kUsage, "");
     Expect({"append", "k", "--", "-and"}, kOk, "");

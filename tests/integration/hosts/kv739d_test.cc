@@ -117,7 +117,7 @@ TEST_F(Kv739d, BadArgumentsEndWithTwo) {
   }
 
   WriteFile(Path("far.conf"), "203.0.113.1:1\n203.0.113.2:1\n203.0.113.3:1\n");
-  result = RunToEnd({"-c", Path("far.conf")});
+  result = RunToEnd({"-c", Path("far.conf"), "--insecure"});
   EXPECT_EQ(result.code, 2);
   EXPECT_THAT(result.said, HasSubstr("no server of "));
   EXPECT_FALSE(std::filesystem::exists(Path("d"))) << "nothing was made";
@@ -126,7 +126,7 @@ TEST_F(Kv739d, BadArgumentsEndWithTwo) {
 TEST_F(Kv739d, SaysWhatCameOutOfItsFileAndWhatContradictsIt) {
   const std::string own = Path("own.yaml");
   WriteFile(own, "raft: {nodeID: 2}\npeers: [a:1, b:1, c:1]\n");
-  Result result = RunToEnd({"-config", own, "-print-settings"});
+  Result result = RunToEnd({"-config", own, "-print-settings", "--insecure"});
   EXPECT_EQ(result.code, 0);
   EXPECT_THAT(result.said, HasSubstr("# This server: b:1  (" + own + ":1:8)"));
   result = RunToEnd({"-config", own, "-id", "3"});

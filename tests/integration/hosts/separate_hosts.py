@@ -265,7 +265,8 @@ class Pages(HostsCase):
             r"(?m)^\S+ +\d+ +\d+ +\S+:(\d+) ", server.run("ss -Hltn").stdout)}
         for port in ports:
             address = f"{server.name}:{port}"
-            curl = f"{CURL} --insecure --output /dev/null --write-out '%{{http_code}}\\n'"
+            # gRPC answers every request of HTTP/2 with 200; kv739 tries that protocol below.
+            curl = f"{CURL} --http1.1 -k -o /dev/null --write-out '%{{http_code}}\\n'"
             codes = stranger.run("; ".join(
                 f"{curl} -X {method} {scheme}://{address}{path} || true"
                 for scheme in ("http", "https") for method in ("GET", "DELETE")
@@ -313,7 +314,7 @@ class Pages(HostsCase):
             self.assertEqual(host.run("kv739 get greeting").stdout.strip(), "hello")
 
     def test_from_the_packages_to_a_backup(self) -> None:
-        self.assertEqual(self.follow("docs/start/cluster.md"), "hello")
+        self.assertEqual(self.follow("docs/start/cluster.md").splitlines()[-1], "hello")
         saved = self.site.kv739("export", "--from", "/var/backups/kv739/main")
         self.assertIn("hello", saved.stdout)
 
@@ -437,7 +438,10 @@ class Rules(HostsCase):
         self.assertIn(text, result.stdout)
 
     def test_a_withdrawn_caller_is_shut_out_of_all_servers(self) -> None:
-        self.start_cluster(self.set_up_all(SERVERS))
+        hosts = self.set_up_all(SERVERS)
+        for host in hosts:
+            host.write(SETTINGS, "redis.enabled: true\n")
+        self.start_cluster(hosts)
         site = self.site
         site.kv739("cert", "user", "bob", "--role", "writer")
         token = json.loads(site.kv739("--json", "token", "add", "app", "--role", "writer",

@@ -228,11 +228,13 @@ TEST_F(LimitsTest, OneHttpRequestIsRejectedCheaply) {
   };
   for (const auto& one : cases) {
     ExpectAtMost({24, 1}, one.what, [&] {
-      for (const uint16_t port :
-           {http_port(), cluster().metrics_port(leader_)}) {
-        EXPECT_THAT(Exchange(port, one.request, kPatience).value_or(""),
-                    StartsWith(absl::StrCat("HTTP/1.1 ", one.status)));
-      }
+      const auto ask = [&](uint16_t port) {
+        return Exchange(port, one.request, kPatience).value_or("");
+      };
+      EXPECT_THAT(ask(http_port()),
+                  StartsWith(absl::StrCat("HTTP/1.1 ", one.status)));
+      EXPECT_THAT(ask(cluster().metrics_port(leader_)),
+                  StartsWith("HTTP/1.1 4"));
     });
   }
 }

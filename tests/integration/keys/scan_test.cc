@@ -91,8 +91,10 @@ TEST_F(ScanTest, AllKeysOfAllGroupsOnceInTheStoresOrder) {
   ASSERT_NO_FATAL_FAILURE(PutMany(3000));
   EXPECT_EQ(ScanAll(), all_);
   for (size_t n = 1; n < order_.size(); ++n) {
-    ASSERT_LT(std::pair(kv::HashSlotOf(order_[n - 1]), order_[n - 1]),
-              std::pair(kv::HashSlotOf(order_[n]), order_[n]));
+    ASSERT_LT(
+        std::pair(kv::SlotOf(kv::SlotFunction::kTag, order_[n - 1]),
+                  order_[n - 1]),
+        std::pair(kv::SlotOf(kv::SlotFunction::kTag, order_[n]), order_[n]));
   }
   EXPECT_EQ(ScanAll("", 7), all_);
   for (const char* prefix : {"key1", "key29", "key2999", "none"}) {

@@ -128,8 +128,6 @@ TEST_F(ClassicTest, BadArguments) {
   EXPECT_EQ(kv739_get(nullptr, buffer.text), -1);
   EXPECT_EQ(kv739_last_error_code(), KV739_E_INVALID);
   EXPECT_EQ(kv739_get("k", nullptr), -1);
-  EXPECT_EQ(kv739_get("", buffer.text), -1);
-  EXPECT_THAT(kv739_last_error(), HasSubstr("empty"));
   EXPECT_STREQ(buffer.text, "");
   EXPECT_EQ(kv739_put("k", nullptr, buffer.text), -1);
   EXPECT_EQ(kv739_put(nullptr, "v", buffer.text), -1);

@@ -133,11 +133,11 @@ TEST(Data, DashReadsStandardInput) {
   EXPECT_EQ(json::parse(ran.out)["existed"], false);
 }
 
-TEST(Data, PutTellsTheOldValueOnStderr) {
+TEST(Data, PutKeepsTheOldValueOutOfLogs) {
   const Ran ran = Batch("put k old\nput k new\nget k\n");
   EXPECT_EQ(ran.out, "new\n");
   EXPECT_THAT(ran.err, HasSubstr("stored, version 116911111111111113, old "
-                                 "value of 3 bytes: old\n"));
+                                 "value of 3 bytes\n"));
   const Ran as_json = Batch("put k \\xff\nput --json k new\n");
   const json answer = json::parse(as_json.out);
   EXPECT_EQ(answer["existed"], true);

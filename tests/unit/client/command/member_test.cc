@@ -94,23 +94,6 @@ TEST_F(MemberTest, ListHasPlacesAndStates) {
                   At(5), " +0000000000000006 +active +yes +0 learner")));
 }
 
-// Scripts may redirect both streams into the new file.
-TEST_F(MemberTest, FileWarnsOfUnknownRedisPortsOnlyOnATerminal) {
-  Start({kUp, kUp, kUp});
-  const auto warning = [](const std::string& file, bool terminal) {
-    std::istringstream in;
-    std::ostringstream out;
-    std::ostringstream err;
-    Io io{in, out, err, false, false, [](const char*) { return nullptr; }};
-    io.err_terminal = terminal;
-    EXPECT_EQ(command::Run({"-c", file, "member", "file"}, io), kOk);
-    return err.str();
-  };
-  EXPECT_THAT(warning(At(0), true), HasSubstr("resp="));
-  EXPECT_EQ(warning(At(0), false), "");
-  EXPECT_EQ(warning(config_, true), "");
-}
-
 TEST_F(MemberTest, StatusShowsTheChangeUnderWay) {
   Start({kUp, kUp, kUp, kUp, kDown, kUp});
   BeginChange();

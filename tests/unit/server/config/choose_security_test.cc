@@ -101,7 +101,7 @@ TEST_F(ChooseSecurityTest, AnyOtherServerNeedsTheFileOrADecision) {
     EXPECT_EQ(Mode(flags + " --insecure"), "off") << flags;
   }
   std::filesystem::create_directory(temp_.Sub("kv739"));
-  Write("kv739/cluster.pem", "");
+  Write("kv739/cluster.pem", "not read here");
   for (const std::string& flags : exposed) {
     EXPECT_EQ(Mode(flags), "require") << flags;
   }
@@ -119,7 +119,7 @@ TEST_F(ChooseSecurityTest, ARequestForTlsHoldsOnLoopbackToo) {
   EXPECT_THAT(Mode("--single --settings DIR/require --insecure"),
               HasSubstr("--insecure"));
 
-  Write("cluster.pem", "");
+  Write("cluster.pem", "not read here");
   const Settings found = Choose("-c DIR/local")->settings;
   EXPECT_EQ(found.tls_mode, "require");
   EXPECT_EQ(found.tls_ca, temp_.Sub("cluster.pem"));

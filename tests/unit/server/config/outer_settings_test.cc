@@ -367,6 +367,7 @@ TEST(Settings, TableIsSound) {
   size_t fields = 0;
   for (std::string line; std::getline(header, line);) {
     if (line == "struct Settings {") fields = 0;
+    if (line.contains("Set by ChooseSecurity()")) break;
     fields += std::regex_match(line, field);
   }
   EXPECT_EQ(AllSettings().size(), fields);

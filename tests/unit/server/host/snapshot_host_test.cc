@@ -760,7 +760,7 @@ TEST_F(PulsedInstallTest, ASilentSenderIsLeftForTheNewLeader) {
   });
   cluster_.host(sender)->TransferLeadership(
       kGroup, cluster_.map().nodes[(sender + 2) % 5].id, [](auto) {});
-  cluster_.Tick(60);
+  cluster_.Tick(100);  // a fifth of kStalledNanos
   EXPECT_EQ(StatsOf(cluster_, down_).received.done, 1u);
 }
 
