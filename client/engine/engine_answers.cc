@@ -411,7 +411,10 @@ void Engine::FollowMap() {
   for (const auto& [key, session] : sessions_) {
     for (const auto& waiting : session.waiting) {
       for (const OperationPtr& write : waiting) {
-        if (router_.GroupOf(write->slot) != key.group) again.push_back(write);
+        if (write->function != router_.map().slot_function ||
+            router_.GroupOf(write->slot) != key.group) {
+          again.push_back(write);
+        }
       }
     }
   }

@@ -28,7 +28,7 @@ struct CommandLine {
   std::string data;
   bool single = false;
   bool no_supervisor = false;
-  uint16_t port = 0;           // 0: not given
+  uint16_t port = 0;  // 0: not given
   std::string zone;
   bool join = false;
   bool new_cluster = false;

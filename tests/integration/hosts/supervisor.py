@@ -60,7 +60,8 @@ class Supervisor(fixture.Case):
         cluster = self.cluster
         cluster.configure([f"127.0.0.1:{port}" for port in (7001, 7002, 7003)])
         process = cluster.spawn(["kv739d", "--cluster", cluster.config, "--listen", "auto",
-                                 "--data", cluster.data(0), *flags], KV739_LISTEN=cluster.address(0))
+                                 "--data", cluster.data(0), *flags],
+                                KV739_LISTEN=cluster.address(0))
         cluster.launch(1)
         cluster.launch(2)
         cluster.wait_until_ready()
@@ -100,7 +101,7 @@ class Supervisor(fixture.Case):
         def start(role: str) -> int:
             return self.cluster.call(
                 ["env", f"KV739_TOKEN={tokens[role]}", f"KV739_CA={role}.crt", "kv739", "-c",
-                 "127.0.0.1:7002", "server", "start", "127.0.0.1:7001"]).returncode
+                 "127.0.0.1:7001", "server", "start", "127.0.0.1:7001"]).returncode
         self.assertNotEqual(start("reader"), 0)
         with socket.create_connection(("127.0.0.1", 17001)) as plain:
             plain.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")

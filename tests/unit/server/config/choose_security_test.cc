@@ -122,7 +122,8 @@ TEST_F(ChooseSecurityTest, ARequestForTlsHoldsOnLoopbackToo) {
   Write("cluster.pem", "not read here");
   const Settings found = Choose("-c DIR/local")->settings;
   EXPECT_EQ(found.tls_mode, "require");
-  EXPECT_EQ(found.tls_ca, temp_.Sub("cluster.pem"));
+  EXPECT_TRUE(
+      std::filesystem::equivalent(found.tls_ca, temp_.Sub("cluster.pem")));
   EXPECT_TRUE(found.open_metrics);
   EXPECT_EQ(Mode("-c DIR/local --settings DIR/allow"), "allow");
   EXPECT_FALSE(
