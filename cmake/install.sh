@@ -18,8 +18,7 @@ readonly BUILD_NEEDS='ninja-build:ninja g++:g++ clang-22:clang++-22 git:git pkg-
 declare -Ar PACKAGES=(
   [build]=$(sed 's/:[^ ]*//g' <<<"$BUILD_NEEDS")
   [clients]='curl redis-tools'  # for the first steps in the README
-  # And the tools that are unpacked below.
-  # Go's packages take longer than all of these.
+  # And the tools and Go's packages, which are unpacked below.
   [test]='curl dpkg-dev python3-grpcio python3-protobuf python3-venv etcd-client redis-tools
     default-jdk-headless protobuf-compiler-grpc-java-plugin libgrpc-java libprotobuf-java
     libnetty-java libperfmark-java libguava-java libgeronimo-annotation-1.3-spec-java
@@ -53,6 +52,15 @@ declare -Ar PACKAGES=(
   [sanitize]='libclang-rt-22-dev llvm-22'  # llvm-symbolizer names the frames of a report
   [fuzz]='libclang-rt-22-dev llvm-22'
 )
+
+# The libraries that client/go imports, also indirectly: the module, then Debian's package.
+readonly GO_LIBRARIES='google.golang.org/grpc:golang-google-grpc-dev
+  google.golang.org/protobuf:golang-google-protobuf-dev
+  google.golang.org/genproto/googleapis/rpc:golang-google-genproto-dev
+  github.com/zeebo/xxh3:golang-github-zeebo-xxh3-dev
+  github.com/klauspost/cpuid/v2:golang-github-klauspost-cpuid-dev
+  golang.org/x/net:golang-golang-x-net-dev golang.org/x/sys:golang-golang-x-sys-dev
+  golang.org/x/text:golang-golang-x-text-dev'
 
 # Debian 12, Debian 13, Ubuntu 24.04, and the systems that are built on them.
 has_known_packages() {
@@ -104,6 +112,7 @@ install_packages() {
     command -v redis-server >/dev/null ||
       { mkdir -p "$STATE/tools" && ln -sf /usr/bin/redis-check-rdb "$STATE/tools/redis-server"; }
     conda_tool kubernetes-helm helm
+    unpack_go
   fi
   if [[ " $* " == *' kubernetes '* ]]; then
     # The oldest version that pauses between the pods of an update.
@@ -212,4 +221,42 @@ unpack_tool() {
     mv "$file" "$STATE/tools/"
   ) >"$log" 2>&1 || { tail -n 20 "$log" >&2; die "could not fetch $tool (all of it: $log)"; }
   rm -rf "$scratch"
+}
+
+# unpack_debian13 DIRECTORY PACKAGE...: unpacks packages of Debian 13 from this system's mirror.
+# It changes neither the system's packages nor its lists.
+unpack_debian13() (
+  local mirror scratch package
+  # shellcheck disable=SC2016  # apt expands it
+  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+  scratch=$(mktemp -d)
+  trap 'rm -rf "$scratch"' EXIT
+  mkdir -p "$1" "$scratch/lists/partial" && cd "$scratch" || exit
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >sources.list
+  local apt=(apt-get -qq -o Acquire::Retries=3 -o Acquire::Languages=none -o Dir::Etc::SourceParts=-
+    -o "Dir::Etc::SourceList=$PWD/sources.list" -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD")
+  "${apt[@]}" update && "${apt[@]}" download "${@:2}" || exit
+  for package in *.deb; do dpkg-deb -x "$package" "$1" || exit; done
+)
+
+# Unpacks Debian 13's Go and GO_LIBRARIES into $STATE/go, and writes a workspace that uses them.
+# Debian 12's Go is too old, and the packages' dependencies would multiply the download.
+unpack_go() {
+  local home=$STATE/go log=$STATE/log/go.log library module directory packages=() replacements=()
+  if [[ -f $home/go.work || ${KV739_NO_INSTALL:-} == 1 ]] || ! grep -qsx ID=debian "$OS_RELEASE"; then
+    return
+  fi
+  say "fetching Go"
+  mkdir -p "$STATE/log" "$STATE/tools"
+  for library in $GO_LIBRARIES; do packages+=("${library#*:}"); done
+  unpack_debian13 "$home" golang-1.24-{go,src} "${packages[@]}" >"$log" 2>&1 ||
+    { tail -n 20 "$log" >&2; die "could not fetch Go (all of it: $log)"; }
+  ln -sf ../go/usr/lib/go-1.24/bin/{go,gofmt} "$STATE/tools/"
+  for library in $GO_LIBRARIES; do
+    module=${library%:*} directory=./usr/share/gocode/src/${library%:*}
+    # Their own requirements would have to be downloaded.
+    printf 'module %s\n\ngo 1.21\n' "$module" >"$home/$directory/go.mod"
+    replacements+=("replace $module => $directory")
+  done
+  printf '%s\n' 'go 1.24.0' 'use ../../client/go' "${replacements[@]}" >"$home/go.work"
 }
