@@ -1,0 +1,94 @@
+package kv739
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "kv739.example/kv739.git/client/go/kv739v1"
+)
+
+const (
+	progressInterval = time.Second
+	longestSilence   = 3 * progressInterval
+)
+
+// resumption is where the next stream of a watch starts.
+type resumption struct {
+	request *pb.WatchRequest
+	listing bool // the last response was part of a listing
+	pace    backoff
+}
+
+// follow passes responses to Next, from one server after another.
+func (w *Watch) follow(request *pb.WatchRequest) {
+	defer close(w.responses)
+	for at := (resumption{request: request}); w.life.Err() == nil; {
+		l, err := w.client.servers.acquire()
+		if err != nil {
+			w.problem.Store(err)
+			return
+		}
+		failed := w.stream(l, &at)
+		l.release()
+		w.problem.Store(failed.err)
+		if failed.final || w.life.Err() != nil {
+			return
+		}
+		if w.client.failOver(w.life, l, failed, &at.pace); failed.err.kind == ErrOverloaded {
+			at.pace.pause(w.life)
+		}
+	}
+}
+
+// stream reads from one server until that fails.
+func (w *Watch) stream(l *link, at *resumption) *setback {
+	ctx, cancel := context.WithCancel(w.client.nameCluster(w.life))
+	defer cancel()
+	watchdog := time.AfterFunc(attemptTimeout, cancel)
+	defer watchdog.Stop()
+	if err := l.connect(ctx); err != nil {
+		return &setback{err: err}
+	}
+	watchdog.Reset(longestSilence)
+	stream, err := l.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, methodWatch)
+	if err != nil {
+		return classify(l, err, nil, false)
+	}
+	// RecvMsg reports the failures of these two.
+	_ = stream.SendMsg(at.request)
+	_ = stream.CloseSend()
+	for interrupted := at.listing; ; interrupted = false {
+		response := &pb.WatchResponse{}
+		if err := stream.RecvMsg(response); err != nil {
+			failed := classify(l, err, stream.Trailer(), false)
+			if ctx.Err() != nil {
+				failed.err = failure(ErrTimeout, "%s has not responded for %v", l.address, longestSilence)
+			}
+			return failed
+		}
+		watchdog.Stop() // a slow program is not the server's fault
+		w.problem.Store(nil)
+		if interrupted {
+			response.Events = slices.Insert(response.Events, 0, &pb.WatchEvent{Kind: pb.WatchEvent_RESET})
+		}
+		// Next returns all events of a response before it takes another.
+		at.advance(response.Cursor)
+		select {
+		case w.responses <- response:
+		case <-w.life.Done():
+			return &setback{err: &Error{kind: ErrClosed}}
+		}
+		watchdog.Reset(longestSilence)
+	}
+}
+
+func (r *resumption) advance(cursor string) {
+	sent := r.request // which gRPC's handlers may still read
+	r.listing, r.pace = cursor == "", backoff{}
+	r.request = &pb.WatchRequest{
+		Keys: sent.Keys, Relist: sent.Relist, ProgressMs: sent.ProgressMs, Cursor: cursor, List: r.listing,
+	}
+}
