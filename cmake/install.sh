@@ -57,6 +57,7 @@ declare -Ar PACKAGES=(
 readonly GO_LIBRARIES='google.golang.org/grpc:golang-google-grpc-dev
   google.golang.org/protobuf:golang-google-protobuf-dev
   google.golang.org/genproto/googleapis/rpc:golang-google-genproto-dev
+  github.com/golang/protobuf:golang-github-golang-protobuf-1-5-dev
   github.com/zeebo/xxh3:golang-github-zeebo-xxh3-dev
   github.com/klauspost/cpuid/v2:golang-github-klauspost-cpuid-dev
   golang.org/x/net:golang-golang-x-net-dev golang.org/x/sys:golang-golang-x-sys-dev
@@ -223,12 +224,15 @@ unpack_tool() {
   rm -rf "$scratch"
 }
 
+# shellcheck disable=SC2016  # apt expands it
+debian_mirror() { apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p; }
+
 # unpack_debian13 DIRECTORY PACKAGE...: unpacks packages of Debian 13 from this system's mirror.
 # It changes neither the system's packages nor its lists.
 unpack_debian13() (
   local mirror scratch package
-  # shellcheck disable=SC2016  # apt expands it
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+  [[ $(debian_mirror) ]] || apt_get "$STATE/log/apt.log" update
+  mirror=$(debian_mirror)
   scratch=$(mktemp -d)
   trap 'rm -rf "$scratch"' EXIT
   mkdir -p "$1" "$scratch/lists/partial" && cd "$scratch" || exit
@@ -242,7 +246,7 @@ unpack_debian13() (
 # Unpacks Debian 13's Go and GO_LIBRARIES into $STATE/go, and writes a workspace that uses them.
 # Debian 12's Go is too old, and the packages' dependencies would multiply the download.
 unpack_go() {
-  local home=$STATE/go log=$STATE/log/go.log library module directory packages=() replacements=()
+  local home=$STATE/go log=$STATE/log/go.log library module directory version packages=()
   if [[ -f $home/go.work || ${KV739_NO_INSTALL:-} == 1 ]] || ! grep -qsx ID=debian "$OS_RELEASE"; then
     return
   fi
@@ -252,11 +256,13 @@ unpack_go() {
   unpack_debian13 "$home" golang-1.24-{go,src} "${packages[@]}" >"$log" 2>&1 ||
     { tail -n 20 "$log" >&2; die "could not fetch Go (all of it: $log)"; }
   ln -sf ../go/usr/lib/go-1.24/bin/{go,gofmt} "$STATE/tools/"
+  printf 'module libraries\n\ngo 1.24.0\n' >"$home/go.mod"
   for library in $GO_LIBRARIES; do
-    module=${library%:*} directory=./usr/share/gocode/src/${library%:*}
+    module=${library%:*} directory=./usr/share/gocode/src/${library%:*} version=v0.0.0
+    [[ $module != */v2 ]] || version=v2.0.0
     # Their own requirements would have to be downloaded.
     printf 'module %s\n\ngo 1.21\n' "$module" >"$home/$directory/go.mod"
-    replacements+=("replace $module => $directory")
+    printf '%s\n' "require $module $version" "replace $module => $directory" >>"$home/go.mod"
   done
-  printf '%s\n' 'go 1.24.0' 'use ../../client/go' "${replacements[@]}" >"$home/go.work"
+  printf '%s\n' 'go 1.24.0' 'use .' 'use ../../client/go' >"$home/go.work"
 }

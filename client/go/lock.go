@@ -18,11 +18,16 @@ const (
 // excludes the holders in other languages. It is safe for concurrent use.
 type Lock struct {
 	lease *Lease
+	key   string
 	token uint64
 }
 
 // Token returns the fencing token, which is higher for each later holder.
 func (l *Lock) Token() uint64 { return l.token }
+
+// Guard holds as long as the lock does. No lock can stop a holder that was
+// paused, so put it into each transaction that the lock protects.
+func (l *Lock) Guard() Compare { return VersionIs(l.key, l.token) }
 
 // Lost returns a channel that is closed when the lock is lost or released.
 func (l *Lock) Lost() <-chan struct{} { return l.lease.Lost() }
@@ -90,7 +95,7 @@ func (c *Client) TryLock(ctx context.Context, key string, value []byte, ttl time
 		return nil, err
 	}
 	lease.keep(key, token, sent)
-	return &Lock{lease, token}, nil
+	return &Lock{lease, key, token}, nil
 }
 
 // outlast returns a context that ends lockGrace after ctx, which has a deadline.

@@ -1,0 +1,3 @@
+package kv739
+
+var SlotOf = slotOf
