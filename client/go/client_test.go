@@ -26,7 +26,7 @@ func TestSlotsAreThoseOfTheCommand(t *testing.T) {
 		}
 		keys = append(keys, string(key))
 	}
-	untagged := ownCluster(t, 1, "hash_tags=off")
+	untagged := ownCluster(t, "hash_tags=off")
 	untagged.start()
 	for c, hashTags := range map[*cluster]bool{shared: true, untagged: false} {
 		shell := c.command("--json", "shell")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -15,11 +16,12 @@ import (
 	"time"
 )
 
-// cluster is a set of real servers on loopback.
+// cluster is three real servers on loopback.
 type cluster struct {
 	directory string
 	addresses []string
 	httpPorts []int
+	options   []string             // of the command
 	processes map[string]*exec.Cmd // by address
 }
 
@@ -37,9 +39,9 @@ func freePort() int {
 }
 
 // newCluster writes the cluster file, which begins with the header.
-func newCluster(servers int, header string) *cluster {
+func newCluster(header string) *cluster {
 	c := &cluster{directory: must(os.MkdirTemp("", "kv739-go-")), processes: map[string]*exec.Cmd{}}
-	for i := range servers {
+	for i := range 3 {
 		c.addresses, c.httpPorts = append(c.addresses, fmt.Sprint("127.0.0.1:", freePort())), append(c.httpPorts, freePort())
 		header += fmt.Sprintf("\n%s http=%d metrics=%d", c.addresses[i], c.httpPorts[i], freePort())
 	}
@@ -49,8 +51,8 @@ func newCluster(servers int, header string) *cluster {
 }
 
 // ownCluster is like newCluster, for one test. It prints the logs if that fails.
-func ownCluster(t *testing.T, servers int, header string) *cluster {
-	c := newCluster(servers, header)
+func ownCluster(t *testing.T, header string) *cluster {
+	c := newCluster(header)
 	t.Cleanup(func() {
 		for _, log := range must(filepath.Glob(c.path("*.log"))) {
 			if text := must(os.ReadFile(log)); t.Failed() {
@@ -117,7 +119,7 @@ func (c *cluster) leader(group int) string {
 }
 
 func (c *cluster) command(arguments ...string) *exec.Cmd {
-	command := exec.Command("kv739", append([]string{"-c", "cluster.conf"}, arguments...)...)
+	command := exec.Command("kv739", slices.Concat([]string{"-c", "cluster.conf"}, c.options, arguments)...)
 	command.Dir = c.directory
 	return command
 }

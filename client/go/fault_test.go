@@ -106,7 +106,7 @@ func TestFaultsLeaveExactTotals(t *testing.T) {
 	t.Parallel()
 	for _, route := range []string{"directly", "through haproxy"} {
 		t.Run(route, func(t *testing.T) {
-			c := ownCluster(t, 3, "groups_per_five=2")
+			c := ownCluster(t, "groups_per_five=2")
 			c.start()
 			c.kv739("rebalance", "pause")
 			target := c.target()
@@ -176,7 +176,7 @@ func testTotals(t *testing.T, c *cluster, target string) {
 // The client's server also leads the keys' group, which is the worst case.
 func TestLeaseAndWatchSurviveAFrozenServer(t *testing.T) {
 	t.Parallel()
-	c, ctx := ownCluster(t, 3, ""), patient(t)
+	c, ctx := ownCluster(t, ""), patient(t)
 	c.start()
 	var server atomic.Value
 	client := open(t, c.target(), afterEachCall(func(method, address string) {
@@ -220,7 +220,7 @@ func TestWriteAfterItsGroupIsGone(t *testing.T) {
 		t.Skip("it is long")
 	}
 	t.Parallel()
-	c := ownCluster(t, 3, "groups_per_five=2")
+	c := ownCluster(t, "groups_per_five=2")
 	c.start()
 	withSession, withoutSession := open(t, c.target()), open(t, c.target())
 	increment := func(client *kv739.Client, want int64) {

@@ -1,17 +1,17 @@
 module kv739.example/kv739.git/client/go
 
+// With the older libraries of Debian 13, its Go is enough. The versions below need Go 1.26.
 go 1.24.0
 
 require (
-	github.com/zeebo/xxh3 v1.0.2
-	google.golang.org/grpc v1.64.0
-	google.golang.org/protobuf v1.36.5
+	github.com/zeebo/xxh3 v1.2.1
+	google.golang.org/grpc v1.86.0
+	google.golang.org/protobuf v1.36.12
 )
 
 require (
-	github.com/klauspost/cpuid/v2 v2.2.10 // indirect
-	golang.org/x/net v0.27.0 // indirect
-	golang.org/x/sys v0.22.0 // indirect
-	golang.org/x/text v0.22.0 // indirect
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237 // indirect
+	golang.org/x/net v0.60.0 // indirect
+	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/text v0.42.0 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459 // indirect
 )

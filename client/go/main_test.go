@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 			os.Unsetenv(name)
 		}
 	}
-	shared = newCluster(3, "groups_per_five=2")
+	shared = newCluster("groups_per_five=2")
 	defer shared.close()
 	os.Setenv("XDG_CONFIG_HOME", shared.directory)
 	shared.start()

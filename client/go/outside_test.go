@@ -35,6 +35,6 @@ func TestProgramOutsideTheCheckout(t *testing.T) {
 	shell.Dir = program
 	shell.Env = append(os.Environ(), "SOURCE="+source, "LIBRARIES="+replacements, "GOWORK=off", "GOPROXY=off",
 		"GOMODCACHE="+t.TempDir(), "GOFLAGS=-modcacherw "+os.Getenv("GOFLAGS"),
-		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_GLOBAL="+filepath.Join(t.TempDir(), "gitconfig"))
+		"GIT_ALLOW_PROTOCOL=file:https", "GIT_CONFIG_GLOBAL="+filepath.Join(t.TempDir(), "gitconfig"))
 	wantEqual(t, outputOf(shell), "hello from Go")
 }

@@ -10,7 +10,7 @@ import (
 
 // It sets variables, so it does not run beside other tests.
 func TestClusterPEM(t *testing.T) {
-	c, ctx := ownCluster(t, 1, ""), patient(t)
+	c, ctx := ownCluster(t, ""), patient(t)
 	c.kv739("cert", "cluster", "cluster.pem")
 	c.start()
 	pem := c.path("cluster.pem")
@@ -52,7 +52,9 @@ func TestClusterPEM(t *testing.T) {
 		c.kv739("cert", "cluster", "new.pem", "--rotate")
 		wantError(t, put(c.target()+"?ca="+c.path("new.pem"), "k"), nil)
 		c.kv739("cert", "cluster", "new.pem", "--retire-old")
-		c.kill(c.addresses[0])
+		for _, server := range c.addresses {
+			c.kill(server)
+		}
 		must(0, os.Rename(c.path("new.pem"), pem))
 		c.write("client.pem", string(must(os.ReadFile(pem))))
 		c.start()
@@ -62,12 +64,13 @@ func TestClusterPEM(t *testing.T) {
 
 func TestOwnCertificates(t *testing.T) {
 	t.Parallel()
-	c, ctx := ownCluster(t, 1, ""), patient(t)
+	c, ctx := ownCluster(t, ""), patient(t)
 	c.kv739("cert", "ca", "--dir", ".")
 	c.kv739("cert", "server", "db1.example", "127.0.0.1", "--dir", ".")
 	c.kv739("cert", "user", "ann", "--role", "writer", "--dir", ".")
 	c.write("kv739d.yaml", "tls: {ca: ca.crt, certificate: db1.example.crt, key: db1.example.key}")
-	c.spawn(c.target(), "kv739d", "--cluster", "cluster.conf", "--settings", "kv739d.yaml", "--listen", c.target(), "--data", "data")
+	c.options = []string{"--ca", "ca.crt", "--cert", "ann.crt", "--key", "ann.key"}
+	c.start()
 	target := fmt.Sprintf("%s?ca=%s/ca.crt&cert=%[2]s/ann.crt&key=%[2]s/ann.key&revoked=%[2]s/revoked.crl", c.target(), c.directory)
 	must(open(t, target).Get(ctx, "k"))
 	c.kv739("cert", "revoke", "db1.example.crt", "--dir", ".")

@@ -43,7 +43,7 @@ def main() -> None:
             print("WARNING: `ip rule` failed, so no test makes a partition", flush=True)
         # All commands have the same flags, so that they share what they compile.
         environment = go_environment(sandbox.environment, "-race -gcflags=all=-dwarf=false")
-        environment["GOGC"] = "400"
+        environment |= {"GOGC": "400", "TMPDIR": str(sandbox.home)}
         for command in (["sh", "-c", "! gofmt -d . | grep ''"],
                         ["go", "vet", "./..."],
                         ["go", "test", "-count=1", "-parallel=8", *arguments, "."]):
