@@ -128,6 +128,8 @@ install_packages() {
   if [[ " $* " == *' compare '* ]]; then
     unpack_tool etcd-server usr/bin/etcd
     conda_tool valkey-server=9 valkey-server
+    unpack_go
+    unpack_etcd_client
   fi
   if [[ " $* " == *' redis_clients '* ]]; then install_npm_clients; fi
 }
@@ -243,18 +245,24 @@ unpack_debian13() (
   for package in *.deb; do dpkg-deb -x "$package" "$1" || exit; done
 )
 
+# unpack_go_packages NAME PACKAGE...
+unpack_go_packages() {
+  local log=$STATE/log/go.log
+  say "fetching $1"
+  mkdir -p "$STATE/log" "$STATE/tools"
+  unpack_debian13 "$STATE/go" "${@:2}" >"$log" 2>&1 ||
+    { tail -n 20 "$log" >&2; die "could not fetch $1 (all of it: $log)"; }
+}
+
 # Unpacks Debian 13's Go and GO_LIBRARIES into $STATE/go, and writes a workspace that uses them.
 # Debian 12's Go is too old, and the packages' dependencies would multiply the download.
 unpack_go() {
-  local home=$STATE/go log=$STATE/log/go.log library module directory version packages=()
+  local home=$STATE/go library module directory version packages=()
   if [[ -f $home/go.work || ${KV739_NO_INSTALL:-} == 1 ]] || ! grep -qsx ID=debian "$OS_RELEASE"; then
     return
   fi
-  say "fetching Go"
-  mkdir -p "$STATE/log" "$STATE/tools"
   for library in $GO_LIBRARIES; do packages+=("${library#*:}"); done
-  unpack_debian13 "$home" golang-1.24-{go,src} "${packages[@]}" >"$log" 2>&1 ||
-    { tail -n 20 "$log" >&2; die "could not fetch Go (all of it: $log)"; }
+  unpack_go_packages Go golang-1.24-{go,src} "${packages[@]}"
   ln -sf ../go/usr/lib/go-1.24/bin/{go,gofmt} "$STATE/tools/"
   printf 'module libraries\n\ngo 1.24.0\n' >"$home/go.mod"
   for library in $GO_LIBRARIES; do
@@ -265,4 +273,11 @@ unpack_go() {
     printf '%s\n' "require $module $version" "replace $module => $directory" >>"$home/go.mod"
   done
   printf '%s\n' 'go 1.24.0' 'use .' 'use ../../client/go' >"$home/go.work"
+}
+
+unpack_etcd_client() {
+  [[ -f $STATE/go/go.work && ! -d $STATE/go/usr/share/gocode/src/go.etcd.io && ${KV739_NO_INSTALL:-} != 1 ]] ||
+    return 0
+  unpack_go_packages "etcd's Go client" golang-etcd-server-dev golang-github-gogo-protobuf-dev \
+    golang-github-coreos-go-{semver,systemd}-dev golang-go.uber-{zap,multierr,atomic}-dev
 }

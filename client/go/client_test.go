@@ -19,6 +19,9 @@ func TestSlotsAreThoseOfTheCommand(t *testing.T) {
 	keys := []string{"{}", "a{}{b}", "a{b", "a}b{c}", "{a}{b}", "a{{b}}", "é{ü}"}
 	random := rand.New(rand.NewPCG(7, 39))
 	for length := 1; length <= 256; length++ {
+		if testing.Short() && length > 17 && length%16 > 1 { // XXH3 changes its method after multiples of 16
+			continue
+		}
 		const letters = "abcdefghijklmnopqrstuvwxyz0123456789/:{}"
 		key := make([]byte, length)
 		for i := range key {

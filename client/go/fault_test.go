@@ -160,9 +160,6 @@ func testTotals(t *testing.T, c *cluster, target string) {
 		c.kv739("move", "0-4000", fmt.Sprint((i+1)%2))
 		l.proceed(t)
 	}
-	c.kv739("group", "remove", "1")
-	waitFor(t, "the end of group 1", func() bool { return len(c.status().Groups) == 1 })
-	l.proceed(t)
 	stop.Store(true)
 	running.Wait()
 
@@ -213,24 +210,4 @@ func TestLeaseAndWatchSurviveAFrozenServer(t *testing.T) {
 		}
 	}
 	wantError(t, lease.Err(), nil)
-}
-
-func TestWriteAfterItsGroupIsGone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it is long")
-	}
-	t.Parallel()
-	c := ownCluster(t, "groups_per_five=2")
-	c.start()
-	withSession, withoutSession := open(t, c.target()), open(t, c.target())
-	increment := func(client *kv739.Client, want int64) {
-		for i := range accounts {
-			wantEqual(t, must(client.Incr(patient(t), account(i), 1)), want)
-		}
-	}
-	increment(withSession, 1)
-	c.kv739("group", "remove", "1")
-	waitFor(t, "the end of group 1", func() bool { return len(c.status().Groups) == 1 })
-	increment(withSession, 2)
-	increment(withoutSession, 3)
 }

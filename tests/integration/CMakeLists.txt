@@ -200,6 +200,16 @@ foreach(script keys/namespaces keys/hashes clients/interfaces keys/views)
     SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 
+# client/go. Compiling Go's libraries takes most of the first run.
+function(kv739_go_test name labels)
+  add_test(NAME ${name}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/clients/go_client.py --build ${PROJECT_BINARY_DIR} ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT 900 COST 60
+    SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endfunction()
+kv739_go_test(go_client_test integration -short)
+kv739_go_test(go_client_faults "integration;long" -run=Faults|Slots)
+
 # Encryption at rest.
 add_library(crash_at MODULE ${PROJECT_SOURCE_DIR}/tests/support/storage/crash_at.c)
 target_compile_definitions(crash_at PRIVATE _GNU_SOURCE)
