@@ -1,5 +1,5 @@
 // One round of go_ledger.py: workers move money between accounts, and the
-// program prints the transfers per second.
+// program prints the transfers per second, and the number of all transfers.
 package main
 
 import (
@@ -38,7 +38,7 @@ const startBalance = 1_000_000
 // if they are unchanged. Missing accounts have the start balance.
 type ledger interface {
 	transfer(ctx context.Context, from, to, receipt string) error
-	balance(ctx context.Context, account string) int
+	balances(ctx context.Context, prefix string) [][]byte
 }
 
 func must[T any](value T, err error) T {
@@ -70,8 +70,11 @@ func (l ours) transfer(ctx context.Context, from, to, receipt string) error {
 	})
 }
 
-func (l ours) balance(ctx context.Context, account string) int {
-	return balanceOf(must(l.Get(ctx, account)).Value)
+func (l ours) balances(ctx context.Context, prefix string) (values [][]byte) {
+	for entry, err := range l.Range(ctx, kv739.Range{Prefix: prefix}) {
+		values = append(values, must(entry, err).Value)
+	}
+	return values
 }
 
 type theirs struct{ *etcd.Client }
@@ -102,11 +105,11 @@ func (l theirs) transfer(ctx context.Context, from, to, receipt string) error {
 	}
 }
 
-func (l theirs) balance(ctx context.Context, account string) int {
-	for _, found := range must(l.Get(ctx, account)).Kvs {
-		return balanceOf(found.Value)
+func (l theirs) balances(ctx context.Context, prefix string) (values [][]byte) {
+	for _, found := range must(l.Get(ctx, prefix, etcd.WithPrefix())).Kvs {
+		values = append(values, found.Value)
 	}
-	return startBalance
+	return values
 }
 
 // connect gives both clients the certificate files in the working directory.
@@ -127,7 +130,7 @@ func main() {
 	defer cancel()
 	bank := connect(ctx)
 	account := func(number int) string { return fmt.Sprint(*prefix, "account/", number%*accounts) }
-	var transfers atomic.Int64
+	var transfers, timed atomic.Int64
 	var running sync.WaitGroup
 	start := time.Now().Add(*duration / 5) // after a warm-up
 	for worker := range *workers {
@@ -138,19 +141,20 @@ func main() {
 				from := rand.N(*accounts)
 				to := from + 1 + rand.N(*accounts-1)
 				must(0, bank.transfer(ctx, account(from), account(to), fmt.Sprint(*prefix, "receipt/", worker, "/", n)))
+				transfers.Add(1)
 				if elapsed := time.Since(start); elapsed >= 0 && elapsed < *duration {
-					transfers.Add(1)
+					timed.Add(1)
 				}
 			}
 		}()
 	}
 	running.Wait()
 	total := 0
-	for number := range *accounts {
-		total += bank.balance(ctx, account(number)) - startBalance
+	for _, value := range bank.balances(ctx, *prefix+"account/") {
+		total += balanceOf(value) - startBalance
 	}
 	if total != 0 {
 		log.Fatal("the total has changed by ", total)
 	}
-	fmt.Println(float64(transfers.Load()) / duration.Seconds())
+	fmt.Println(float64(timed.Load())/duration.Seconds(), transfers.Load())
 }

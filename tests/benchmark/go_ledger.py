@@ -7,10 +7,13 @@ Markdown table of medians, with the lowest and the highest figure.
 """
 
 import argparse
+import os
 import statistics
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 sys.dont_write_bytecode = True
@@ -29,9 +32,9 @@ def compile_ledger(cluster: fixture.Cluster) -> None:
     link = cluster.home / "go/src" / MODULE
     link.parent.mkdir(parents=True)
     link.symlink_to(fixture.ROOT / "client/go")
+    language = [f"-gcflags={packages}-lang=go1.24" for packages in ("", f"{MODULE}=")]
     subprocess.run(
-        ["go", "build", "-gcflags=-lang=go1.24", f"-gcflags={MODULE}=-lang=go1.24",
-         Path(__file__).resolve().with_suffix(".go")],
+        ["go", "build", *language, Path(__file__).resolve().with_suffix(".go")],
         cwd=cluster.home, check=True, env=cluster.environment | {
             "GO111MODULE": "off", "GOPATH": f"{cluster.home}/go:{go}/usr/share/gocode",
             "GOCACHE": f"{go}/cache", "CGO_ENABLED": "0"})
@@ -51,8 +54,8 @@ def start_kv739(cluster: fixture.Cluster) -> str:
 def start_etcd(cluster: fixture.Cluster) -> str:
     urls = [f"https://127.0.0.1:{port}" for port in cluster.reserve_ports(2 * SERVERS)]
     clients, peers = urls[:SERVERS], urls[SERVERS:]
-    tls = [f"--{side}{flag}" for side in ("", "peer-") for flag in (
-        f"cert-file={CERTIFICATE}", f"key-file={KEY}", "trusted-ca-file=ca.crt", "client-cert-auth")]
+    flags = f"cert-file={CERTIFICATE} key-file={KEY} trusted-ca-file=ca.crt client-cert-auth"
+    tls = [f"--{side}{flag}" for side in ("", "peer-") for flag in flags.split()]
     members = ",".join(f"m{i}={peer}" for i, peer in enumerate(peers))
     servers = [cluster.spawn([
         "etcd", f"--name=m{i}", f"--data-dir=etcd{i}", f"--initial-cluster={members}", *tls,
@@ -64,7 +67,25 @@ def start_etcd(cluster: fixture.Cluster) -> str:
     return ",".join(clients)
 
 
-def spread(figures: list[float], digits: int) -> str:
+class Round(NamedTuple):
+    rate: float
+    client_us: float  # of CPU for each transfer, including the warm-up and the final check
+    servers_us: float
+
+
+def measure(cluster: fixture.Cluster, system: str, arguments: list[str]) -> Round:
+    def cpu_seconds() -> tuple[float, float]:
+        stats = [Path(f"/proc/{one.pid}/stat").read_text().split() for one in cluster.processes]
+        ticks = sum(int(stat[13]) + int(stat[14]) for stat in stats if system in stat[1])
+        return sum(os.times()[2:4]), ticks / os.sysconf("SC_CLK_TCK")
+    before = cpu_seconds()
+    result = cluster.call(["./go_ledger", f"-system={system}", *arguments])
+    fixture.check(result.returncode == 0, result)
+    rate, transfers = map(float, result.stdout.split())
+    return Round(rate, *((new - old) * 1e6 / transfers for old, new in zip(before, cpu_seconds())))
+
+
+def spread(figures: Sequence[float], digits: int = 0) -> str:
     median, low, high = (f"{one:,.{digits}f}" for one in (
         statistics.median(figures), min(figures), max(figures)))
     return f"{median} ({low} to {high})"
@@ -82,18 +103,19 @@ def main() -> None:
         servers = {"kv739": start_kv739(cluster), "etcd": start_etcd(cluster)}
         cases = {"kv739, two groups": ("kv739", "bank"), "etcd": ("etcd", "bank"),
                  "kv739, one hash tag": ("kv739", "{bank}")}
-        rates: dict[str, list[float]] = {name: [] for name in cases}
+        rounds: dict[str, list[Round]] = {name: [] for name in cases}
         for number in range(options.rounds):
             for name, (system, prefix) in cases.items():
-                result = cluster.call([
-                    "./go_ledger", f"-system={system}", f"-servers={servers[system]}",
-                    f"-prefix={prefix}/{number}/", f"-duration={options.seconds}s"])
-                fixture.check(result.returncode == 0, result)
-                rates[name].append(float(result.stdout))
-    print("| ledger | transfers per second | × etcd |\n|---|---|---|")
-    for name, figures in rates.items():
-        ratios = [figure / of_etcd for figure, of_etcd in zip(figures, rates["etcd"])]
-        print(f"| {name} | {spread(figures, 0)} | {spread(ratios, 2)} |")
+                rounds[name].append(measure(cluster, system, [
+                    f"-servers={servers[system]}", f"-prefix={prefix}/{number}/",
+                    f"-duration={options.seconds}s"]))
+    print("| ledger | transfers per second | × etcd | µs of CPU: client | servers |")
+    print("|---|---|---|---|---|")
+    for name, own in rounds.items():
+        rates, client_us, servers_us = zip(*own)
+        ratios = [rate / of_etcd.rate for rate, of_etcd in zip(rates, rounds["etcd"])]
+        cells = name, spread(rates), spread(ratios, 2), spread(client_us), spread(servers_us)
+        print("|", " | ".join(cells), "|")
 
 
 if __name__ == "__main__":
