@@ -46,8 +46,8 @@ func (c *Client) NewLease(ttl time.Duration) *Lease {
 
 // Put writes a key, and keeps it alive.
 func (l *Lease) Put(ctx context.Context, key string, value []byte) error {
-	if err := l.Err(); err != nil {
-		return err
+	if l.life.Err() != nil {
+		return l.Err()
 	}
 	l.mu.Lock()
 	busy := l.putting[key]

@@ -101,7 +101,11 @@ func (c *Client) TryLock(ctx context.Context, key string, value []byte, ttl time
 // outlast returns a context that ends lockGrace after ctx, which has a deadline.
 func outlast(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeLeft(ctx)+lockGrace)
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(lockGrace, cancel) })
+	stop := context.AfterFunc(ctx, func() {
+		if ctx.Err() == context.Canceled {
+			time.AfterFunc(lockGrace, cancel)
+		}
+	})
 	return longer, func() { stop(); cancel() }
 }
 

@@ -87,7 +87,7 @@ func (w *Watch) stream(l *link, at *resumption) *setback {
 
 func (r *resumption) advance(cursor string) {
 	sent := r.request // which gRPC's handlers may still read
-	r.listing, r.pace = cursor == "", backoff{}
+	r.listing, r.pace.longest = cursor == "", 0
 	r.request = &pb.WatchRequest{
 		Keys: sent.Keys, Relist: sent.Relist, ProgressMs: sent.ProgressMs, Cursor: cursor, List: r.listing,
 	}
