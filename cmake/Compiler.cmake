@@ -14,3 +14,8 @@ if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${kv739_lowest_${CMAKE_CXX_COMPILER_
     "${CMAKE_CXX_COMPILER} has version ${CMAKE_CXX_COMPILER_VERSION}. Set CC and CXX to a newer "
     "compiler, and use a new build directory.")
 endif()
+
+# Debian 12's Abseil expects other standard headers to bring this one. Precompiled headers do.
+if(NOT KV739_PRECOMPILE)
+  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:--include=cstdint>)
+endif()

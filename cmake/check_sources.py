@@ -26,7 +26,7 @@ def read_units() -> list[Unit]:
         if file.suffix == ".cxx":
             sources = re.findall(r'#include "(.*)"', file.read_text())
         words = shlex.split(entry["command"].replace("-isystem ", "-isystem"))
-        wanted = ("-D", "-I", "-isystem", "-W", "-std", "-fno-exceptions", "-fsized", "--gcc")
+        wanted = ("-D", "-I", "-isystem", "-W", "-std", "-fno-exceptions", "-fsized", "--")
         units.append((sources, [word for word in words if word.startswith(wanted)]))
     return units
 
@@ -54,7 +54,7 @@ def select(files: list[str]) -> list[Unit]:
             selected.append((chosen, flags))
             pending -= set(chosen)
     for source in sorted(pending):  # compiled by a test, or only in another preset
-        standard = "-std=c23" if source.endswith(".c") else "-std=c++23"
+        standard = "-std=gnu23" if source.endswith(".c") else "-std=c++23"
         selected.append(([source], [standard, f"-I{ROOT}/client"]))
     return selected
 

@@ -609,11 +609,10 @@ void ServerLink::Tell(Connection* connection, Arrived arrived) {
   }
   if (arrived.status.ok()) return;
   const absl::string_view why = arrived.status.message();
-  if (!arrived.before_hello) {
-    Close(connection, why);
-  } else if (IsTlsRejection(arrived.status)) {
+  if (arrived.before_hello && IsTlsRejection(arrived.status)) {
     CloseAsRejected(connection, Rejected::kClientCertificate, why);
-  } else if (absl::IsFailedPrecondition(arrived.status)) {
+  } else if (arrived.before_hello &&
+             absl::IsFailedPrecondition(arrived.status)) {
     CloseAsRejected(connection, RejectedByServer(*connection), why);
   } else {
     Close(connection, why);

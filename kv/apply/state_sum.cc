@@ -21,6 +21,7 @@ StateSum::StateSum() : hash_(XXH3_createState()), shares_(kCountedShares) {
 StateSum::StateSum(const StateSum& other) : StateSum() { *this = other; }
 
 StateSum& StateSum::operator=(const StateSum& other) {
+  if (this == &other) return *this;
   XXH3_copyState(hash_.get(), other.hash_.get());
   records_ = other.records_;
   keys_ = other.keys_;

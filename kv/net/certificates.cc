@@ -437,18 +437,4 @@ absl::StatusOr<std::string> ListsSignedBy(const std::string& bundle,
   return PemOf(*all);
 }
 
-absl::StatusOr<std::vector<std::string>> RevocationIds(
-    const std::string& bundle, const std::string& lists) {
-  const absl::StatusOr<RevocationLists> all = ReadLists(lists);
-  if (!all.ok()) return all.status();
-  std::vector<std::string> ids;
-  for (const x509::Certificate& ca : ReadCertificates(bundle)) {
-    for (const x509::Crl& list : *all) {
-      if (x509::IsSignedBy(list, ca))
-        ids.append_range(x509::RevocationIds(list, ca));
-    }
-  }
-  return ids;
-}
-
 }  // namespace kv739::pki

@@ -77,9 +77,6 @@ absl::StatusOr<bool> IsRevoked(const std::string& certificate,
 // Those of `lists` that a CA of `bundle` has signed.
 absl::StatusOr<std::string> ListsSignedBy(const std::string& bundle,
                                           const std::string& lists);
-// The x509::RevocationId() of each entry in those lists.
-absl::StatusOr<std::vector<std::string>> RevocationIds(
-    const std::string& bundle, const std::string& lists);
 
 }  // namespace kv739::pki
 

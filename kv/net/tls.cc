@@ -232,8 +232,12 @@ TlsContext::Standing TlsContext::Examine(const VerifiedChain& presented) const {
   x509::Certificate revoked = x509::FindRevoked(*chain, now->crls);
   for (size_t i = 0; revoked == nullptr && i + 1 < chain->size(); ++i) {
     const std::string id = x509::RevocationId((*chain)[i], (*chain)[i + 1]);
+    const std::string key_id = x509::KeyRevocationId((*chain)[i]);
     const std::lock_guard lock(mutex_);
-    if (std::ranges::binary_search(revocations_, id)) revoked = (*chain)[i];
+    if (std::ranges::binary_search(revocations_, id) ||
+        std::ranges::binary_search(revocations_, key_id)) {
+      revoked = (*chain)[i];
+    }
   }
   if (revoked == nullptr) return Standing::kGood;
   return revoked == chain->front() ? Standing::kRevoked

@@ -106,10 +106,10 @@ std::string IdOf(const X509_NAME* issuer, const ASN1_INTEGER* serial) {
   return id.append("#").append(number.data(), number.size());
 }
 
-std::string RevocationIdOf(const Certificate& issuer,
-                           const ASN1_INTEGER* serial) {
-  const std::string both = absl::StrCat(
-      ViewOf(X509_get0_pubkey_bitstr(issuer.get())), ViewOf(serial));
+std::string RevocationIdOf(const Certificate& holder,
+                           absl::string_view serial) {
+  const std::string both =
+      absl::StrCat(ViewOf(X509_get0_pubkey_bitstr(holder.get())), serial);
   std::array<unsigned char, EVP_MAX_MD_SIZE> hash = {};
   EVP_Digest(both.data(), both.size(), hash.data(), nullptr, EVP_sha256(),
              nullptr);
@@ -366,14 +366,19 @@ std::vector<std::string> EntriesOf(const Crl& crl) {
 
 std::string RevocationId(const Certificate& certificate,
                          const Certificate& issuer) {
-  return RevocationIdOf(issuer, X509_get0_serialNumber(certificate.get()));
+  return RevocationIdOf(issuer,
+                        ViewOf(X509_get0_serialNumber(certificate.get())));
+}
+
+std::string KeyRevocationId(const Certificate& certificate) {
+  return RevocationIdOf(certificate, "");
 }
 
 std::vector<std::string> RevocationIds(const Crl& crl,
                                        const Certificate& issuer) {
   std::vector<std::string> ids;
   for (const ASN1_INTEGER* serial : SerialsOf(crl)) {
-    ids.push_back(RevocationIdOf(issuer, serial));
+    ids.push_back(RevocationIdOf(issuer, ViewOf(serial)));
   }
   return ids;
 }

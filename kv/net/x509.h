@@ -84,6 +84,8 @@ std::vector<std::string> EntriesOf(const Crl& crl);
 inline constexpr size_t kRevocationIdBytes = 16;
 std::string RevocationId(const Certificate& certificate,
                          const Certificate& issuer);
+// Another one, of the certificate's own key alone. It covers all renewals.
+std::string KeyRevocationId(const Certificate& certificate);
 // Those of the entries of `crl`, which `issuer` has signed.
 std::vector<std::string> RevocationIds(const Crl& crl,
                                        const Certificate& issuer);

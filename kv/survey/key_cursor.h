@@ -76,7 +76,7 @@ using SteppedSum =
 // Calls `add(cursor, &sum)` at each key of the range.
 template <typename Sum, typename Add>
 SteppedSum<Sum> SumKeys(const std::shared_ptr<const View>& view, KeyRange range,
-                        Sum sum, Add add) {
+                        Sum sum, const Add& add) {
   return [=](StepBudget budget) mutable -> absl::StatusOr<std::optional<Sum>> {
     KeyCursor at(*view, &range, budget);
     while (at.Next()) add(at, &sum);

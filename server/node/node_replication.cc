@@ -96,7 +96,7 @@ void NodeReplication::ReportOwnFiles(const kv::ClusterMap& map) {
   for (const auto& change : OwnReports(map, self_.id, file, revocations)) {
     host_->SendDirectoryChange(change);
   }
-  // Only the leader's proposal counts, so files that differ do not take turns.
+  // Only the leader's proposal counts, so the value changes only with it.
   const uint32_t spares = file.keep_spares.value_or(map.keep_spares);
   if (map.stores_files() && spares != map.keep_spares) {
     host_->ProposeDirectoryChange(kv::SetKeptSpares{spares},

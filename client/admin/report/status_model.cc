@@ -479,6 +479,11 @@ void AddServerProblems(ClusterView* view) {
     }
     if (server.stranger) {
       what = " " + server.reason;
+    } else if (server.reason.contains("certificate verify failed")) {
+      what =
+          " has a certificate that has expired, or whose CA differs from this "
+          "client's; "
+          "compare its cluster.pem or TLS files with the others'";
     } else if (server.heard && !server.rejects_client) {
       what = absl::StrCat(" runs, but", kOutOfReach, ": ", server.reason);
     } else if (!server.reachable) {

@@ -59,6 +59,10 @@ class Context {
   // Null unless Data() has succeeded.
   kv739_client* opened_data() const { return data_; }
 
+  // The CA file that this client would use, or "".
+  std::string CaFile() {
+    return FindConfigOnce().ok() ? security_.files.ca : "";
+  }
   // After Cluster(): this client's credentials. tls() is null without TLS.
   const TlsContext* tls() const { return tls_.get(); }
   const std::string& token() const { return security_.token; }

@@ -174,9 +174,15 @@ int MemberFile(Context& context) {
     text += node.address();
     const std::string host =
         node.address().substr(0, node.address().rfind(':'));
+    // A server that has never run has not reported its Redis port.
+    uint32_t resp_port = node.resp_port();
+    for (const kv::ServerLine& line : cluster.client->file().servers) {
+      if (resp_port == 0 && line.address.ToString() == node.address())
+        resp_port = line.resp_port;
+    }
     for (auto [name, port] : {std::pair{" metrics=", node.metrics_port()},
                               {" http=", node.http_port()},
-                              {" resp=", node.resp_port()}}) {
+                              {" resp=", resp_port}}) {
       if (port == 0) continue;
       // An edited file may have given a server the port that the map has here.
       while (!used.emplace(host, port).second) ++port;

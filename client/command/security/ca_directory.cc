@@ -13,7 +13,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "kv/cluster/cluster_pem.h"
 #include "kv/text/text.h"
 
 namespace kv739::command {
@@ -59,15 +58,9 @@ absl::StatusOr<pki::KeyPair> MakeNamedCa(int days) {
                      days);
 }
 
-CaDirectory::CaDirectory(const std::string& directory, const kv::GetEnv& env)
+CaDirectory::CaDirectory(const std::string& directory, std::string cluster_pem)
     : CaDirectory(directory) {
-  if (FileExists(key_path())) return;
-  if (FileExists(PathOf(kv::kClusterPem))) {
-    cluster_pem_ = PathOf(kv::kClusterPem);
-  } else if (directory == "." && !FileExists(certificate_path())) {
-    const std::string file = kv::FindCluster("", env).value_or("");
-    cluster_pem_ = kv::FindClusterPem(file, env).value_or(kv::FoundPem()).path;
-  }
+  if (!FileExists(key_path())) cluster_pem_ = std::move(cluster_pem);
 }
 
 std::string CaDirectory::certificate_path() const {
@@ -293,14 +286,6 @@ absl::Status CaDirectory::RenewFile(const std::string& path, int days) {
   if (!renewed.ok()) return AboutFile(path, renewed.status());
   status = RecordRenewal(previous.pem + *renewed);
   return status.ok() ? WritePemFile(path, *renewed, kPublicMode) : status;
-}
-
-absl::StatusOr<std::vector<std::string>> CaDirectory::RevocationIds() const {
-  const absl::StatusOr<pki::KeyPair> ca = ReadCa();
-  if (!ca.ok()) return ca.status();
-  const absl::StatusOr<std::string> lists = ReadOptionalPemFile(list_path());
-  if (!lists.ok()) return lists.status();
-  return pki::RevocationIds(ca->certificate, *lists);
 }
 
 absl::Status CaDirectory::RevokeFile(const std::string& path) {

@@ -21,7 +21,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/command/security/pem_files.h"
-#include "kv/cluster/find_cluster.h"
 #include "kv/net/certificates.h"
 
 namespace kv739::command {
@@ -33,9 +32,9 @@ class CaDirectory {
  public:
   explicit CaDirectory(const std::string& directory)
       : directory_(directory), lock_(directory) {}
-  // Without a ca.key, the CA is the directory's cluster.pem. For "." it may
-  // also be the one that clients find. Not for creating or rotating a CA.
-  CaDirectory(const std::string& directory, const kv::GetEnv& env);
+  // Without a ca.key, the CA is `cluster_pem`, unless that is empty. Not for
+  // creating or rotating a CA.
+  CaDirectory(const std::string& directory, std::string cluster_pem);
 
   std::string PathOf(const std::string& name) const;
   std::string certificate_path() const;
@@ -57,8 +56,6 @@ class CaDirectory {
   // revoked, a CA's, or not signed by a CA of this directory.
   absl::Status RenewFile(const std::string& path, int days);
   absl::Status RevokeFile(const std::string& path);
-  // Of all that is revoked, in the form that a cluster stores.
-  absl::StatusOr<std::vector<std::string>> RevocationIds() const;
   bool has_cluster_pem() const { return !cluster_pem_.empty(); }
 
  private:

@@ -14,8 +14,10 @@
 #include "client/command/security/cluster_pem_file.h"
 #include "client/command/security/grants.h"
 #include "client/command/security/pem_files.h"
+#include "kv/cluster/cluster_pem.h"
 #include "kv/net/certificates.h"
 #include "kv/net/tls.h"
+#include "kv/net/x509.h"
 #include "kv/text/text.h"
 
 namespace kv739::command {
@@ -31,6 +33,21 @@ int CertFailure(const Context& context, const absl::Status& status) {
 
 std::string DirectoryOption(const CertArguments& arguments) {
   return arguments.folder.empty() ? "." : arguments.folder;
+}
+
+// The directory's own cluster.pem goes before the client's, unless the command
+// names a cluster and no directory.
+CaDirectory OpenCa(Context& context, const CertArguments& arguments,
+                   const std::string& directory) {
+  const std::string own = absl::StrCat(directory, "/", kv::kClusterPem);
+  const bool names_cluster = !context.options.config.empty() ||
+                             !context.options.security.files.ca.empty();
+  if (!arguments.folder.empty() || (FileExists(own) && !names_cluster)) {
+    return {directory, FileExists(own) ? own : ""};
+  }
+  const std::string clients = context.CaFile();
+  return {directory,
+          x509::HasKey(ReadPemFile(clients).value_or("")) ? clients : ""};
 }
 
 // A file that the user names, and the directory of its CA.
@@ -122,7 +139,8 @@ int ReportWritten(Context& context, const CaDirectory& directory,
 int IssueCertificate(Context& context, const CertArguments& arguments,
                      pki::CertificateWish wish) {
   wish.days = arguments.days > 0 ? arguments.days : kValidDays;
-  CaDirectory directory(DirectoryOption(arguments), context.io.env);
+  CaDirectory directory =
+      OpenCa(context, arguments, DirectoryOption(arguments));
   const absl::StatusOr<std::string> stem = directory.Issue(wish);
   if (!stem.ok()) return CertFailure(context, stem.status());
   return ReportWritten(context, directory, *stem + ".crt", *stem + ".key");
@@ -130,7 +148,8 @@ int IssueCertificate(Context& context, const CertArguments& arguments,
 
 // Skips what should not come back to life without being named.
 int RenewDirectory(Context& context, const CertArguments& arguments) {
-  CaDirectory directory(DirectoryOption(arguments), context.io.env);
+  CaDirectory directory =
+      OpenCa(context, arguments, DirectoryOption(arguments));
   size_t renewed = 0;
   for (const std::string& path : directory.CertificateFiles()) {
     const auto file = pki::ParseCertificates(ReadPemFile(path).value_or(""));
@@ -183,7 +202,8 @@ int CertCa(Context& context, const CertArguments& arguments) {
 int CertCluster(Context& context, const CertArguments& arguments) {
   const std::string& path = arguments.names.front();
   const int days = arguments.days > 0 ? arguments.days : kCaDays;
-  absl::Status status;
+  absl::Status status = CheckPublicCaPath(arguments.write_ca);
+  if (!status.ok()) return CertFailure(context, status);
   std::string done;
   if (arguments.rotate) {
     status = RotateClusterPem(path, days);
@@ -248,7 +268,7 @@ int CertRenew(Context& context, const CertArguments& arguments) {
   int exit = kOk;
   for (const std::string& name : arguments.names) {
     const CertificateLocation at = Locate(arguments, name);
-    CaDirectory directory(at.directory, context.io.env);
+    CaDirectory directory = OpenCa(context, arguments, at.directory);
     const absl::Status status = directory.RenewFile(at.file, arguments.days);
     exit = std::max(exit, status.ok()
                               ? ReportWritten(context, directory, at.file, "")
@@ -258,30 +278,39 @@ int CertRenew(Context& context, const CertArguments& arguments) {
 }
 
 // The servers of a cluster.pem read no revocation list, so they must be told.
-int SendRevocations(Context& context, const CaDirectory& directory) {
-  const auto ids = directory.RevocationIds();
-  if (!ids.ok()) return CertFailure(context, ids.status());
+int RevokeInCluster(Context& context, const std::string& file) {
+  const absl::StatusOr<std::string> pem = ReadPemFile(file);
+  if (!pem.ok()) return CertFailure(context, pem.status());
+  const std::vector<pki::CertificateInfo> found = pki::ParseCertificates(*pem);
+  if (found.empty() || found.front().is_ca) {
+    return context.Fail(
+        kNo, file +
+                 " is not the certificate of a user or server; "
+                 "`kv739 cert cluster --rotate` replaces a cluster.pem");
+  }
   Survey cluster;
-  if (const int code = FindDirectoryLeader(context, &cluster)) {
-    return context.Fail(static_cast<ExitCode>(code),
-                        "the certificate is still accepted; repeat this "
-                        "command when the cluster answers");
+  if (const int code = FindDirectoryLeader(context, &cluster)) return code;
+  if (context.tls() == nullptr ||
+      pki::IssuersOf(*pem, context.tls()->texts().ca).empty()) {
+    return context.Fail(
+        kNo, file + " is not from this cluster's CA; name its cluster with -c");
   }
   v1::RevokeCertificatesRequest request;
-  request.mutable_ids()->Add(ids->begin(), ids->end());
-  return MakeChange<v1::RevokeCertificatesResponse>(
+  request.add_ids(x509::KeyRevocationId(
+      x509::ParseCertificates(found.front().pem).items.front()));
+  const int code = MakeChange<v1::RevokeCertificatesResponse>(
       context, cluster, "cannot revoke the certificate", request);
+  if (code == kOk) context.Show("revoked " + file + "\n", {{"revoked", file}});
+  return code;
 }
 
 int CertRevoke(Context& context, const CertArguments& arguments) {
   const CertificateLocation at = Locate(arguments, arguments.names.front());
-  CaDirectory directory(at.directory, context.io.env);
+  CaDirectory directory = OpenCa(context, arguments, at.directory);
+  if (directory.has_cluster_pem()) return RevokeInCluster(context, at.file);
   const absl::Status status = directory.RevokeFile(at.file);
   if (!status.ok()) return CertFailure(context, status);
   context.changed = true;
-  if (directory.has_cluster_pem()) {
-    if (const int code = SendRevocations(context, directory)) return code;
-  }
   if (context.options.json) {
     context.Print({{"list", directory.list_path()}});
     return kOk;
@@ -290,19 +319,16 @@ int CertRevoke(Context& context, const CertArguments& arguments) {
   context.io.out << "revoked " << at.file
                  << (summary.ok() && summary->is_ca
                          ? " and all certificates that this CA signed"
-                         : "");
-  if (!directory.has_cluster_pem()) {
-    context.io.out << "; to apply this, copy " << directory.list_path()
-                   << " to the servers' tls.revoked file";
-  }
-  context.io.out << std::endl;
+                         : "")
+                 << "; to apply this, copy " << directory.list_path()
+                 << " to the servers' tls.revoked file" << std::endl;
   return kOk;
 }
 
 int CertShow(Context& context, const CertArguments& arguments) {
   const CertificateLocation at = Locate(arguments, arguments.names.front());
   const auto summary =
-      SummaryOf(CaDirectory(at.directory, context.io.env), at.file);
+      SummaryOf(OpenCa(context, arguments, at.directory), at.file);
   if (!summary.ok()) return CertFailure(context, summary.status());
   context.Show(summary->Text() + "\n", {{"name", summary->name},
                                         {"roles", summary->roles},

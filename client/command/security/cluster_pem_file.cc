@@ -84,11 +84,15 @@ absl::Status RetireOldCa(const std::string& path) {
   return WritePemFile(path, file->ca.certificate + file->ca.key, 0600);
 }
 
+absl::Status CheckPublicCaPath(const std::string& path) {
+  if (!x509::HasKey(ReadPemFile(path).value_or(""))) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      path, " has a private key; name another file, such as ca.crt"));
+}
+
 absl::Status WritePublicCa(const std::string& pem, const std::string& path) {
-  if (x509::HasKey(ReadPemFile(path).value_or(""))) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        path, " has a private key; name another file, such as ca.crt"));
-  }
+  if (absl::Status status = CheckPublicCaPath(path); !status.ok())
+    return status;
   std::string roots;
   for (const pki::CertificateInfo& root : RootsOf(pem)) roots += root.pem;
   if (roots.empty()) {

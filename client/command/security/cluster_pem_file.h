@@ -23,8 +23,10 @@ absl::Status RotateClusterPem(const std::string& path, int days);
 absl::Status RetireOldCa(const std::string& path);
 
 // Writes the root CAs in `pem`, and nothing secret, to a file for other
-// callers. It never replaces a file that has a key.
+// callers.
 absl::Status WritePublicCa(const std::string& pem, const std::string& path);
+// It never replaces a file that has a key.
+absl::Status CheckPublicCaPath(const std::string& path);
 
 }  // namespace kv739::command
 

@@ -135,7 +135,8 @@ void BatchAttempt::OnEvaluated() {
     case AfterPass::kEvaluateOnPool:
       return Run();
     case AfterPass::kConfirmAbort:
-      return committer_.ConfirmReads([self = shared_from_this()](auto read) {
+      return committer_.ConfirmReads([self = shared_from_this()](
+                                         const auto& read) {
         if (!read.failure.ok()) return self->EndWithFailure(read.failure);
         read.result.succeeded ? self->OnEvaluated() : self->EndWithConflict("");
       });

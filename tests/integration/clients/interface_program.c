@@ -21,7 +21,7 @@ static void Print(const char* type, const char* key, const char* value,
                   size_t length, uint64_t version, int64_t ttl_ms,
                   uint64_t expiry, int is_hash) {
   printf("{\"type\":\"%s\",\"key\":\"%s\",", type, key);
-  if (value != NULL) {
+  if (value != nullptr) {
     printf("\"value\":{\"hex\":\"");
     for (size_t i = 0; i < length; ++i) printf("%02x", (unsigned char)value[i]);
     printf("\"},");
@@ -35,7 +35,7 @@ static void Print(const char* type, const char* key, const char* value,
 static void PrintResult(const kv739_result* result) {
   size_t length = 0;
   const char* value = kv739_result_value(result, &length);
-  Print("", "", kv739_result_found(result) ? value : NULL, length,
+  Print("", "", kv739_result_found(result) ? value : nullptr, length,
         kv739_result_version(result), kv739_result_ttl_ms(result),
         kv739_result_expiry(result), kv739_result_is_hash(result));
 }
@@ -50,7 +50,7 @@ static int PrintPage(kv739_scan_result* page) {
   for (size_t i = 0; i < kv739_scan_result_count(page); ++i) {
     size_t length = 0;
     const char* value = kv739_scan_result_value(page, i, &length);
-    Print("", kv739_scan_result_key(page, i, NULL), value, length,
+    Print("", kv739_scan_result_key(page, i, nullptr), value, length,
           kv739_scan_result_version(page, i), kv739_scan_result_ttl_ms(page, i),
           kv739_scan_result_expiry(page, i),
           kv739_scan_result_is_hash(page, i));
@@ -81,16 +81,16 @@ static void Watch(const char* prefix) {
       [KV739_EVENT_PUT] = "put",         [KV739_EVENT_DELETE] = "delete",
       [KV739_EVENT_EXPIRED] = "expired", [KV739_EVENT_TOUCHED] = "touched",
       [KV739_EVENT_SYNCED] = "synced",   [KV739_EVENT_RESET] = "reset"};
-  kv739_watch* watch = NULL;
-  Check(kv739_watch_open(client, prefix, strlen(prefix), KV739_WATCH_LIST, NULL,
-                         0, &watch));
+  kv739_watch* watch = nullptr;
+  Check(kv739_watch_open(client, prefix, strlen(prefix), KV739_WATCH_LIST,
+                         nullptr, 0, &watch));
   for (;;) {
-    kv739_event* event = NULL;
+    kv739_event* event = nullptr;
     Check(kv739_watch_next(watch, KV739_FOREVER, &event));
     size_t length = 0;
     const char* value = kv739_event_value(event, &length);
-    Print(kTypes[kv739_event_type(event)], kv739_event_key(event, NULL), value,
-          length, kv739_event_version(event), kv739_event_ttl_ms(event),
+    Print(kTypes[kv739_event_type(event)], kv739_event_key(event, nullptr),
+          value, length, kv739_event_version(event), kv739_event_ttl_ms(event),
           kv739_event_expiry(event), kv739_event_is_hash(event));
     kv739_event_free(event);
   }
@@ -133,12 +133,12 @@ int main(int argc, char** argv) {
   const kv739_options options = {.struct_size = sizeof options,
                                  .timeout_ms = 60000,
                                  .connect_timeout_ms = -1};
-  Check(kv739_open(NULL, &options, &client));
-  kv739_result* result = NULL;
-  kv739_scan_result* page = NULL;
-  kv739_client* view = NULL;
+  Check(kv739_open(nullptr, &options, &client));
+  kv739_result* result = nullptr;
+  kv739_scan_result* page = nullptr;
+  kv739_client* view = nullptr;
   if (strcmp(argv[argc - 2], "--view") == 0) {
-    const uint64_t token = strtoull(argv[argc - 1], NULL, 10);
+    const uint64_t token = strtoull(argv[argc - 1], nullptr, 10);
     Check(kv739_client_view_attach(client, token, &view));
     kv739_close(client);
     client = view;
@@ -183,7 +183,8 @@ int main(int argc, char** argv) {
     Batch(words, count / 3);
   } else if (strcmp(call, "update") == 0) {
     const kv739_slice keys[] = {first, Slice(words[1])};
-    Check(kv739_client_transact(client, keys, 2, Compute, words[0], 0, NULL));
+    Check(
+        kv739_client_transact(client, keys, 2, Compute, words[0], 0, nullptr));
   }
   kv739_result_free(result);
   kv739_close(client);

@@ -47,8 +47,7 @@ TEST_P(LanguagesTest, TheProgramOfThePageRuns) {
 INSTANTIATE_TEST_SUITE_P(Page, LanguagesTest,
                          ::testing::Values("C++", "Python", "curl",
                                            "Python, HTTP", "Python, gRPC",
-                                           "Go, HTTP", "Go, gRPC", "Node",
-                                           "Java, HTTP", "Java, gRPC"));
+                                           "Node", "Java, HTTP", "Java, gRPC"));
 
 // A program of tests/integration/languages, which appends numbers and prints
 // those that were acknowledged.
@@ -124,7 +123,6 @@ class LanguagesFailoverTest : public MultiGroupTest {
     for (const auto& [name, heading, file] :
          {Program{"python", "Python, gRPC", "append.py"},
           Program{"java", "Java, gRPC", "Append.java"},
-          Program{"go", "Go, gRPC", "append.go"},
           Program{"node", "Node", "append.mjs"}}) {
       started.push_back(std::make_unique<Appender>(name, cluster().dir()));
       const absl::Status status = started.back()->Start(

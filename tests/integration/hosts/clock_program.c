@@ -18,12 +18,12 @@ int main(int argc, char **argv) {
     return kv739_shutdown();
   }
   while (1) {
-    if (kv739_put("clock", "v", NULL) >= 0) {
+    if (kv739_put("clock", "v", nullptr) >= 0) {
       printf("done\n");
     } else {
       printf("%s\n", kv739_last_error());
     }
     fflush(stdout);
-    nanosleep(&pause, NULL);
+    nanosleep(&pause, nullptr);
   }
 }

@@ -443,9 +443,13 @@ class Rules(HostsCase):
             host.write(SETTINGS, "redis.enabled: true\n")
         self.start_cluster(hosts)
         site = self.site
-        site.kv739("cert", "user", "bob", "--role", "writer")
+        site.app.run("rm cluster.pem")  # the installed copy remains
         token = json.loads(site.kv739("--json", "token", "add", "app", "--role", "writer",
                                       "--write-ca", "ca.crt").stdout)["token"]
+        site.kv739("cert", "user", "bob", "--role", "writer")
+        site.kv739("cert", "cluster", "other.pem")
+        site.kv739("--ca", "other.pem", "cert", "user", "stranger")
+        self.refused("not from this cluster's CA", "cert", "revoke", "stranger.crt")
         bob = ("--ca", "ca.crt", "--cert", "bob.crt", "--key", "bob.key")
         site.kv739(*bob, "put", "key", "value")
         for server, credentials, withdrawal in (
@@ -461,6 +465,7 @@ class Rules(HostsCase):
                     subscriber.wait(fixture.TIMEOUT_S)
                 finally:
                     subscriber.kill()
+        site.kv739("cert", "renew", "bob.crt")
         for server in SERVERS:
             self.refused("was revoked", "-c", server, *bob, "get", "key")
 

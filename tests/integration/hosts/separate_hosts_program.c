@@ -52,7 +52,7 @@ static void* Write(void* unused) {
     char old[KV739_MAX_CLASSIC_VALUE + 1];
     (void)snprintf(name, sizeof name, "key%d-%d", getpid(), turn);
     (void)snprintf(text, sizeof text, "%ld", value);
-    nanosleep(&pace, NULL);
+    nanosleep(&pace, nullptr);
     if (kv739_put(name, text, old) < 0) {
       (void)fprintf(stderr, "%s: %s\n", name, kv739_last_error());
       ++failures;
@@ -62,7 +62,7 @@ static void* Write(void* unused) {
       }
       continue;
     }
-    if (!TakeOldValue(key, strtol(old, NULL, 10))) {
+    if (!TakeOldValue(key, strtol(old, nullptr, 10))) {
       printf("%s was \"%s\" instead of %ld\n", name, old, key->acknowledged);
       (void)fflush(stdout);
       _Exit(1);
@@ -88,7 +88,7 @@ static int AwaitRound(void) {
 int main(int argc, char** argv) {
   pthread_t writer;
   if (argc != 2 || kv739_init(argv[1]) != 0 ||
-      pthread_create(&writer, NULL, Write, NULL) != 0) {
+      pthread_create(&writer, nullptr, Write, nullptr) != 0) {
     printf("cannot begin: %s\n", kv739_last_error());
     return 2;
   }

@@ -15,20 +15,20 @@ static void Expect(int holds, const char* condition, int line) {
 
 // The reply is valid until the next call.
 static const redisReply* Call(redisContext* context, const char* format, ...) {
-  static redisReply* reply = NULL;
+  static redisReply* reply = nullptr;
   freeReplyObject(reply);
   va_list arguments;
   va_start(arguments, format);
   reply = redisvCommand(context, format, arguments);
   va_end(arguments);
-  EXPECT(reply != NULL);
+  EXPECT(reply != nullptr);
   return reply;
 }
 
 static redisContext* Connect(const char* port) {
   redisContext* context =
-      redisConnect("127.0.0.1", (int)strtol(port, NULL, 10));
-  EXPECT(context != NULL && context->err == 0);
+      redisConnect("127.0.0.1", (int)strtol(port, nullptr, 10));
+  EXPECT(context != nullptr && context->err == 0);
   return context;
 }
 
@@ -49,7 +49,7 @@ static void CheckPipeline(redisContext* context) {
     EXPECT(redisAppendCommand(context, "INCR c:counter") == REDIS_OK);
   }
   for (int i = 1; i <= commands; ++i) {
-    void* reply = NULL;
+    void* reply = nullptr;
     EXPECT(redisGetReply(context, &reply) == REDIS_OK);
     EXPECT(((redisReply*)reply)->integer == i);
     freeReplyObject(reply);

@@ -11,12 +11,12 @@
 static void Count(void) {
   static atomic_long operations;
   const char* at = getenv("KV739_CRASH_AT");
-  if (at != NULL && ++operations == strtol(at, NULL, 10)) raise(SIGKILL);
+  if (at != nullptr && ++operations == strtol(at, nullptr, 10)) raise(SIGKILL);
 }
 
 #define COUNTED(result, name, parameters, arguments) \
   result name parameters {                           \
-    __typeof__(name)* real = NULL;                   \
+    __typeof__(name)* real = nullptr;                \
     *(void**)&real = dlsym(RTLD_NEXT, #name);        \
     Count();                                         \
     return real arguments;                           \
