@@ -211,7 +211,7 @@ class StandbyRun {
     if (!step.ok() || !step->has_value()) return step.status();
     const bool only_changes = (*step)->since.has_value();
     if (!only_changes) own_.reset();
-    status = Write(**step);
+    status = Write(std::move(**step));
     if (status.ok()) status = Compare();
     const Chain& chain = planner_.chain();
     if (!status.ok() || !only_changes || !standby_.complete() ||
@@ -281,7 +281,7 @@ class StandbyRun {
       culprit_ = kv::kDelayOfStorage;
       auto step = planner_.Plan(facts_.restore, /*stops=*/false);
       if (step.ok() && !step->has_value()) return read;
-      read = step.ok() ? Write(**step) : step.status();
+      read = step.ok() ? Write(std::move(**step)) : step.status();
       if (culprit_ != kv::kDelayOfStorage && !job_.incomplete) status = read;
     }
     if (!status.ok() || !Insists() || absl::IsCancelled(read)) return read;
