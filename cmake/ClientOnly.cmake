@@ -12,5 +12,6 @@ set_directory_properties(PROPERTIES COMPILE_OPTIONS "${kv739_compile_options}"
   LINK_OPTIONS "${kv739_link_options}")
 
 function(kv739_warnings target)
+  target_compile_options(${target} PRIVATE ${KV739_ABSEIL_OPTIONS})
   target_include_directories(${target} PUBLIC ${PROJECT_SOURCE_DIR})
 endfunction()

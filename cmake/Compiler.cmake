@@ -15,7 +15,5 @@ if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${kv739_lowest_${CMAKE_CXX_COMPILER_
     "compiler, and use a new build directory.")
 endif()
 
-# Debian 12's Abseil expects other standard headers to bring this one. Precompiled headers do.
-if(NOT KV739_PRECOMPILE)
-  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:--include=cstdint>)
-endif()
+# Debian 12's Abseil expects other standard headers to bring this one.
+set(KV739_ABSEIL_OPTIONS $<$<COMPILE_LANGUAGE:CXX>:--include=cstdint>)

@@ -24,6 +24,10 @@ endif()
 # Debian's. It stays hidden, because Debian's C++ libraries keep using their own.
 add_link_options($<$<LINK_LANGUAGE:CXX>:-static-libstdc++> LINKER:--exclude-libs,libstdc++.a)
 
+if(NOT KV739_PRECOMPILE)
+  add_compile_options(${KV739_ABSEIL_OPTIONS})
+endif()
+
 # RelWithDebInfo keeps assert(): a broken invariant stops the process in
 # production too. Line tables are enough for a stack trace or a flame graph, and
 # the developers' build does without them.

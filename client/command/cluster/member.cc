@@ -158,7 +158,7 @@ int MemberFile(Context& context) {
   if (const int code = FetchMap(context, &cluster, context.QuickTimeout()))
     return code;
   const v1::GetMapResponse& map = *cluster.answers.map;
-  std::string text = map.hash_tags() ? "" : "hash_tags=off\n";
+  std::string text = map.hash_tags() ? "hash_tags=on\n" : "hash_tags=off\n";
   if (map.groups_per_five() > 1) {
     absl::StrAppend(&text, "groups_per_five=", map.groups_per_five(), "\n");
   }

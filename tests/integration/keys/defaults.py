@@ -20,7 +20,7 @@ class HashTags(fixture.Case):
         self.cluster.configure(3, groups_per_five=2)
         self.cluster.start()
         self.assertTrue(self.has_tags())
-        self.assertNotIn("hash_tags", self.cluster.kv739("member", "file").stdout)
+        self.assertIn("hash_tags=on\n", self.cluster.kv739("member", "file").stdout)
 
     def test_a_single_server_has_them(self):
         self.cluster.start_supervised("--single")
