@@ -75,8 +75,14 @@ class BackupTask final : public ReplicaTask {
           request, kv::Failure(kv::Code::kUnavailable,
                                "the group's leader is not ready yet"));
     }
-    if (request.action == kv::Action::kView)
-      return Coordinate(std::move(request));
+    if (request.action == kv::Action::kView) {
+      if (context_.machine().directory() != nullptr) {
+        return Coordinate(std::move(request));
+      }
+      return context_.Answer(
+          request, kv::Failure(kv::Code::kUnavailable,
+                               "this leader has no cluster metadata"));
+    }
     if (entries_ >= kMaxBackupEntries) {
       return context_.Answer(
           request,
