@@ -24,6 +24,7 @@ if(KV739_CLIENT_ONLY)
 else()
   include(Toolchain)   # flags, warnings, sanitizers, ccache
 endif()
+include(StaticRuntime)
 if(KV739_PRODUCTION AND PROJECT_IS_TOP_LEVEL)
   include(Production)  # hardening; inside another project, that project's flags apply
 endif()

@@ -47,6 +47,7 @@ set_target_properties(739kv PROPERTIES
 # along, which is then not needed and not linked.
 target_link_libraries(739kv PRIVATE protobuf::libprotobuf-lite kv739_api kv739_client_core)
 kv739_order_objects(739kv)
+kv739_share_allocation(739kv)
 # The name that find_package gives, for projects that take this one in.
 add_library(kv739::739kv ALIAS 739kv)
 target_link_options(739kv PRIVATE

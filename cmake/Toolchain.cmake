@@ -20,10 +20,6 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND PROJECT_IS_TOP_LEVEL)
   endif()
 endif()
 
-# The programs and the library contain their libstdc++, so that they run on hosts that have only
-# Debian's. It stays hidden, because Debian's C++ libraries keep using their own.
-add_link_options($<$<LINK_LANGUAGE:CXX>:-static-libstdc++> LINKER:--exclude-libs,libstdc++.a)
-
 if(NOT KV739_PRECOMPILE)
   add_compile_options(${KV739_ABSEIL_OPTIONS})
 endif()

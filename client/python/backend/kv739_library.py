@@ -88,8 +88,7 @@ def _compile(build: Path) -> Path:
     options = ["-DKV739_CLIENT_ONLY=ON", "-DCMAKE_CXX_FLAGS_RELWITHDEBINFO=-O2"]
     options.append("-DCMAKE_BUILD_TYPE=RelWithDebInfo")
     # The wheel must also run on hosts whose libstdc++ is older than the compiler's.
-    flags = f"{os.environ.get('LDFLAGS', '')} -static-libstdc++"
-    options.append(f"-DCMAKE_SHARED_LINKER_FLAGS={flags}")
+    options.append("-DKV739_STATIC_RUNTIME=ON")
     if shutil.which("ninja"):
         options.append("-GNinja")
     configured = subprocess.run(
