@@ -30,7 +30,6 @@ set(CPACK_SET_DESTDIR ON)  # there are files in /etc and /lib
 set(CPACK_STRIP_FILES ON)
 set(CPACK_KV739_PRODUCTION_CHECK ${KV739_PRODUCTION_CHECK})
 set(CPACK_PRE_BUILD_SCRIPTS ${package}/Check.cmake ${package}/Finish.cmake)
-set(CPACK_POST_BUILD_SCRIPTS ${package}/DropLdconfig.cmake)
 set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE
   GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 
@@ -59,7 +58,9 @@ kv739_deb(lib739kv1 lib739kv1 libs "client library of the kv739 key-value store"
   "${about}\n.\nThis is the library that programs in C and C++ are linked with.")
 # A program that is built against this release may call its new functions.
 file(WRITE ${PROJECT_BINARY_DIR}/shlibs "lib739kv 1 lib739kv1 (>= ${PROJECT_VERSION})\n")
-set(CPACK_DEBIAN_LIB739KV1_PACKAGE_CONTROL_EXTRA ${PROJECT_BINARY_DIR}/shlibs ${package}/triggers)
+set(CPACK_DEBIAN_LIB739KV1_PACKAGE_CONTROL_EXTRA ${PROJECT_BINARY_DIR}/shlibs)
+# It has no scripts, and CPack would make its ldconfig trigger executable.
+set(CPACK_DEBIAN_LIB739KV1_PACKAGE_CONTROL_STRICT_PERMISSION OFF)
 kv739_deb(lib739kv lib739kv-dev libdevel "client library of the kv739 key-value store (development)"
   "${about}\n.\nHeaders, files for pkg-config and CMake, the gRPC protocol and examples."
   "lib739kv1 (= ${version})")
