@@ -354,8 +354,10 @@ class Closing(HostsCase):
             "ss -Htn state established").stdout))
 
     def accepted(self, server: str, pem: str) -> bool:
-        return self.site.kv739("-c", server, "--ca", pem, "--timeout", "1000", "token", "list",
-                               may_fail=True).returncode == 0
+        """Only this server counts: the leader may still have another file."""
+        status = self.site.kv739("-c", server, "--ca", pem, "--timeout", "3000", "--json", "status",
+                                 may_fail=True).stdout
+        return bool(re.search(f'"server":"{server}",[^}}]*"reachable":true', status))
 
     def close(self, hosts: list[Host]) -> None:
         site, old = self.site, os.environ.get("KV739_OTHER_BUILD")
