@@ -281,7 +281,7 @@ class StandbyRun {
       culprit_ = kv::kDelayOfStorage;
       auto step = planner_.Plan(facts_.restore, /*stops=*/false);
       if (step.ok() && !step->has_value()) return read;
-      read = step.ok() ? Write(std::move(**step)) : step.status();
+      read = step.ok() ? Write(**step) : step.status();
       if (culprit_ != kv::kDelayOfStorage && !job_.incomplete) status = read;
     }
     if (!status.ok() || !Insists() || absl::IsCancelled(read)) return read;
