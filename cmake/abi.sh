@@ -11,7 +11,7 @@ readonly ABI_SUPPRESSIONS=tests/fixtures/lib739kv.abignore
 describe_abi() {
   local headers=$1 library=$2 out=$3 work
   work=$(mktemp -d)
-  cc -E -P "$headers/lib739kv.h" | tr '\n' ' ' | sed 's/;/;\n/g' |
+  cc -E -P "$headers/lib739kv.h" | grep -v '^#pragma' | tr '\n' ' ' | sed 's/;/;\n/g' |
     sed '/visibility("default").*);$/s/;$/ { __builtin_trap(); }/' >"$work/functions.c"
   {
     printf 'LIB739KV_1 { global:\n'
