@@ -125,7 +125,7 @@ class Host : public RequestHandler {
   // Changes the directory, if this node leads it; see DirectoryAnswer.
   virtual void ProposeDirectoryChange(const kv::DirectoryChange& change,
                                       DirectoryDone done) = 0;
-  // Sends it to whoever leads the directory. It may be lost.
+  // Sends it to the leader of group 0. It may be lost.
   virtual void SendDirectoryChange(const kv::DirectoryChange& change) = 0;
 
   // The disk space that servers have reported to this one.
