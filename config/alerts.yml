@@ -218,7 +218,7 @@ groups:
           summary: "a transaction has blocked keys of group {{ $labels.group }} for {{ $value | humanizeDuration }}; run kv739 status"
           runbook: docs/operating/runbooks.md#kv739transactionstuck
 
-      # At 10 s the leader rejects writes with a time to live.
+      # At 10 s the leader limits writes with a time to live.
       - alert: Kv739ExpiryBacklog
         expr: max by (job, group) (kv739_expiry_backlog_seconds) >= 5
         for: 1m

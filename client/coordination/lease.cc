@@ -40,6 +40,7 @@ kv::Request RenewalOf(std::string key, kv::Version version, int64_t ttl_ms) {
   kv::Request request = ReleaseOf(std::move(key), version);
   request.action = kv::Action::kTouch;
   request.options.Set(kv::Option::kTtl, ttl_ms);
+  request.options.Set(kv::Option::kLease);
   return request;
 }
 
@@ -108,6 +109,7 @@ Outcome Lease::Put(kv::Request put, int timeout_ms,
     }
   }
   put.options.Set(kv::Option::kTtl, ttl_ms_);
+  put.options.Set(kv::Option::kLease);
   const auto operation = std::make_shared<BackgroundOperation>(
       std::move(put), client_->DeadlineIn(timeout_ms),
       [self = shared_from_this(), sent = client_->Time(),

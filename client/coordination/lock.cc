@@ -30,6 +30,7 @@ Lock::Lock(std::shared_ptr<Runtime> client, Options options)
     : client_(std::move(client)), options_(std::move(options)) {
   options_.put.options.Set(kv::Option::kIfVersion, 0);
   options_.put.options.Set(kv::Option::kTtl, options_.ttl_ms);
+  options_.put.options.Set(kv::Option::kLease);
 }
 
 bool Lock::Begin() {

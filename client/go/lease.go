@@ -62,7 +62,7 @@ func (l *Lease) Put(ctx context.Context, key string, value []byte) error {
 		delete(l.putting, key)
 	}()
 	sent := time.Now()
-	put, err := l.client.Set(ctx, key, value, TTL(l.ttl))
+	put, err := l.client.Set(ctx, key, value, TTL(l.ttl), asLease)
 	if err == nil && !l.keep(key, put.Version, sent) {
 		err = l.client.release(ctx, key, put.Version)
 	}
@@ -158,7 +158,7 @@ func (l *Lease) renew(name string, key *leasedKey) {
 		// The renewal ends in time to report the loss.
 		ctx, cancel := context.WithDeadline(l.life, l.lossTime(&state))
 		sent := time.Now()
-		_, problem = l.client.Touch(ctx, name, l.ttl, IfVersion(state.version))
+		_, problem = l.client.Touch(ctx, name, l.ttl, IfVersion(state.version), asLease)
 		l.record(name, key, state.version, sent, problem)
 		sleep(ctx, firstPause)
 		cancel()

@@ -112,14 +112,14 @@ func outlast(ctx context.Context) (context.Context, context.CancelFunc) {
 // claim creates the key, and returns its version and when its time to live began.
 func (c *Client) claim(ctx context.Context, key string, value []byte, ttl time.Duration) (uint64, time.Time, error) {
 	sent := time.Now()
-	put, err := c.CompareAndSwap(ctx, key, 0, value, TTL(ttl))
+	put, err := c.CompareAndSwap(ctx, key, 0, value, TTL(ttl), asLease)
 	// After a slow response, too little of the time to live is certain to be left.
 	for confirmations := 0; err == nil && time.Since(sent) >= ttl/2; confirmations++ {
 		if confirmations == maxConfirmations {
 			return 0, sent, failure(ErrOutcomeUnknown, "the cluster responds too slowly for a lock of %v; use a longer one", ttl)
 		}
 		sent = time.Now()
-		if _, err = c.Touch(ctx, key, ttl, IfVersion(put.Version)); err != nil && !errors.Is(err, ErrConflict) {
+		if _, err = c.Touch(ctx, key, ttl, IfVersion(put.Version), asLease); err != nil && !errors.Is(err, ErrConflict) {
 			err = failure(ErrOutcomeUnknown, "the lock's key was created, but not renewed (%v)", err)
 		}
 	}

@@ -86,6 +86,9 @@ func TTL(ttl time.Duration) Option {
 	return Option{func(r *pb.ExecuteRequest) { r.OptionalTtlMs = &pb.ExecuteRequest_TtlMs{TtlMs: milliseconds(ttl)} }}
 }
 
+// asLease keeps wrong dates on the servers from ending a time to live early.
+var asLease = Option{func(r *pb.ExecuteRequest) { r.Lease = true }}
+
 // KeepTTL makes a [Put] keep the key's time to live.
 func KeepTTL() Option { return Option{func(r *pb.ExecuteRequest) { r.KeepTtl = true }} }
 

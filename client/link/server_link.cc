@@ -205,7 +205,8 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
     }
     uint8_t flags = 0;
     for (const Outgoing& out : batch) flags |= out.flags;
-    EncodeOperations(batch, Now(), connection->writer.payload()->own());
+    EncodeOperations(batch, Now(), connection->writer.payload()->own(),
+                     connection->server_level);
     sent = Send(connection, FrameType::kRequests, flags);
   }
   if (!sent) return false;  // SendRest() continues

@@ -5,6 +5,7 @@
 
 #include "kv/base/page_key.h"
 #include "kv/collection/root.h"
+#include "kv/slots/lease_index.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -23,12 +24,16 @@ absl::Status KeyWriter::Restore(const View& view, raft::Index applied) {
   if (!floor.ok()) return floor.status();
   const auto level = ReadNumberPair(view, group_, MetaRecord::kLevel);
   if (!level.ok()) return level.status();
+  const auto date = ReadNumberPair(view, group_, MetaRecord::kStartDate);
+  if (!date.ok()) return date.status();
   absl::StatusOr<IndexState> index = ReadIndexState(view, group_);
   if (!index.ok()) return index.status();
   absl::Status status = feed_.Restore(view);
   if (!status.ok()) return status;
   index_.Restore(*std::move(index));
-  clock_ = clock_before_ = *clock;
+  clock_ = *clock;
+  if (*date) clock_.start_date = static_cast<int64_t>((*date)->first);
+  clock_before_ = clock_;
   map_floor_ = map_floor_before_ = floor->value_or(NumberPair()).first;
   level_ = level_before_ = level->value_or(NumberPair()).first;
   return status;
@@ -101,11 +106,34 @@ absl::Status KeyWriter::Apply(const SweepExpiries& sweep) {
     if (!Serves(*item)) continue;
     absl::Status status = Read(item);
     if (!status.ok()) return status;
-    if (item->stored().expiry != expiry ||
+    if (item->stored().expiry != (expiry & ~kLeaseMark) ||
         KV739_PLANTED(T7_sweep_trusts_the_leader)) {
       batch_->Delete(ExpiryKey(group_, item->slot(), expiry, key));
     }
     item->Unload();
+  }
+  return absl::OkStatus();
+}
+
+absl::Status KeyWriter::Apply(const SetDate& date, Version stamp) {
+  clock_.start_date = date.start_date;
+  batch_->Put(MetaRecordKey(group_, MetaRecord::kStartDate),
+              EncodeNumberPair({static_cast<uint64_t>(date.start_date), 0}));
+  if (KV739_PLANTED(T9_leases_count_the_downtime)) return absl::OkStatus();
+  for (const auto& [key, expiry] : date.leases) {
+    Item* const item = pending_.Name(key);
+    if (!Serves(*item)) continue;
+    absl::Status status = Read(item);
+    if (!status.ok()) return status;
+    const Millis now = ClockOf(*item);
+    if (item->stored().expiry != expiry || expiry + date.downtime_ms < now)
+      continue;
+    Options options;
+    options.Set(Option::kTtl, expiry + date.downtime_ms - now);
+    options.Set(Option::kLease);
+    const Version serial = TakeVersions(stamp);
+    Store(item, /*read=*/true, {Action::kTouch, options, "", serial, serial},
+          {Mutation::Effect::kTouch});
   }
   return absl::OkStatus();
 }
@@ -179,6 +207,11 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     batch_->Put(ExpiryKey(group_, item->slot(), value.expiry, item->key()), "");
     clock_.has_expiries = true;
     NoteExpiry(item->slot(), value.expiry);
+  }
+  if (sets_expiry && write.options.Has(Option::kLease)) {
+    if (old.expiry != 0)
+      batch_->Delete(LeaseKey(group_, item->slot(), old.expiry, item->key()));
+    batch_->Put(LeaseKey(group_, item->slot(), value.expiry, item->key()), "");
   }
   if (touches) {
     const Millis expiry = value.expiry;

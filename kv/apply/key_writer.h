@@ -109,6 +109,8 @@ class KeyWriter {
   void Apply(const RaiseFloor& floor);
   void Apply(const RaiseGroupLevel& raise);
   absl::Status Apply(const SweepExpiries& sweep);
+  // The clocks of the slots have skipped the downtime already.
+  absl::Status Apply(const SetDate& date, Version stamp);
   // Returns the first of `count` new versions.
   Version TakeVersions(Version stamp, uint64_t count = 1);
   Version NextVersion(Version stamp) const;

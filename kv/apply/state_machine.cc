@@ -147,12 +147,13 @@ class StateMachineImpl : public StateMachine {
       keys_.Rollback();
       transactions_->Rollback();
       meta_ = meta_before;
+      if (slots_before_skip_ != nullptr) slots_ = slots_before_skip_;
       keys_.ForgetTouches();
       if (results != nullptr) results->resize(results_before);
     }
     new_configuration_ = false;
     changed_directory_ = nullptr;
-    changed_slots_ = nullptr;
+    changed_slots_ = slots_before_skip_ = nullptr;
     applied_transactions_.clear();
     batch_->Clear();
     if (!status.ok()) return status;
@@ -522,6 +523,10 @@ class StateMachineImpl : public StateMachine {
     if (const auto* collect = std::get_if<CollectPages>(&*control)) {
       return Collect(*collect, command.stamp);
     }
+    if (const auto* date = std::get_if<SetDate>(&*control)) {
+      SkipDowntime(date->downtime_ms);
+      return keys_.Apply(*date, command.stamp);
+    }
     if (const auto* forget = std::get_if<Forget>(&*control)) {
       for (const raft::Index index : forget->decisions) {
         transactions_->RemoveDecision(index, batch_.get());
@@ -554,6 +559,14 @@ class StateMachineImpl : public StateMachine {
       return keys_.Reindex(sweep->keys);
     }
     return absl::OkStatus();
+  }
+
+  // Unlike a change of slots, it takes effect within its batch.
+  void SkipDowntime(Millis ms) {
+    if (ms == 0 || slots_ == nullptr) return;
+    if (slots_before_skip_ == nullptr) slots_before_skip_ = slots_;
+    slots_ = changed_slots_ =
+        std::make_shared<const SlotTable>(WithDowntime(*slots_, ms));
   }
 
   absl::Status Collect(const CollectPages& pages, Version stamp) {
@@ -748,6 +761,7 @@ class StateMachineImpl : public StateMachine {
   bool new_configuration_ = false;
   std::shared_ptr<const ClusterMap> changed_directory_;
   std::shared_ptr<const SlotTable> changed_slots_;
+  std::shared_ptr<const SlotTable> slots_before_skip_;
   bool alone_ = false;            // it is of one entry
   bool wants_old_values_ = true;  // somebody asks for results
   size_t max_read_bytes_ = 0;

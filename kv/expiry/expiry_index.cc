@@ -50,7 +50,7 @@ absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
   // Both bounds keep the cursor away from the tombstones of expired keys.
   const std::string begin = ExpiryKey(group, search.slot, search.from);
   const std::unique_ptr<Cursor> at = view.NewCursor(
-      begin, ExpiryKey(group, search.slot + 1u), CacheUse::kFill);
+      begin, ExpiryKey(group, search.slot, kLeaseMark), CacheUse::kFill);
   for (at->Seek(begin); at->Valid(); at->Next()) {
     Slot slot = 0;
     Millis expiry = 0;
@@ -90,7 +90,7 @@ absl::StatusOr<SweepExpiries> FindStaleExpiries(
     const auto value = ReadValue(view, group, data_key, &record);
     if (!value.ok()) return value.status();
     bytes += value->bytes.size();
-    if (value->expiry != expiry)
+    if (value->expiry != (expiry & ~kLeaseMark))
       stale.keys.push_back({std::string(key), expiry});
   }
   if (!at->status().ok()) return at->status();

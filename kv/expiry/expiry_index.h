@@ -15,6 +15,8 @@
 namespace kv739::kv {
 
 inline constexpr Millis kNoExpiry = ~Millis{0};
+// In the expiry of an index record: see kv/slots/lease_index.h.
+inline constexpr Millis kLeaseMark = Millis{1} << 63;
 
 struct ClockState {
   Millis now = 0;             // the highest time that an entry has carried
@@ -22,6 +24,8 @@ struct ClockState {
   // Not stored: changes with each entry that carries a time. Zero if the group
   // has never had one.
   raft::Index set_at;
+  // As in SetDate. It has a record of its own, which ReadClock() leaves out.
+  int64_t start_date = kNoStartDate;
 };
 // `applied` becomes ClockState::set_at.
 absl::StatusOr<ClockState> ReadClock(const View& view, raft::GroupId group,

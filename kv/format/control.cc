@@ -67,6 +67,11 @@ constexpr auto kDecideLayout = [](auto& decide) {
              Custom(decide.own, AppendReceipts, ReadReceipts));
 };
 
+constexpr auto kDateLayout = [](auto& date) {
+  return Seq(AtMost(date.start_date, UINT64_MAX), date.downtime_ms,
+             date.leases);
+};
+
 // The tag is the position of the alternative.
 constexpr auto kControlLayout = [](auto& control) {
   return Seq(
@@ -81,7 +86,7 @@ constexpr auto kControlLayout = [](auto& control) {
             Case<RaiseGroupLevel>(12, kOneField),
             Case<SweepExpiries>(13, kOneField),
             Case<SetRestoredBackups>(14, kOneField),
-            Case<CollectPages>(15, kOneField)));
+            Case<CollectPages>(15, kOneField), Case<SetDate>(16, kDateLayout)));
 };
 
 }  // namespace

@@ -40,6 +40,17 @@ inline constexpr size_t kMaxExpiredKeys = 256;  // of one entry
 // Removes these index records, unless their keys have that expiry.
 struct SweepExpiries : Expire {};
 
+inline constexpr int64_t kNoStartDate = INT64_MAX;
+
+// Records the date, in ms since 1970, at which the group's clock would have
+// read zero. The clocks of the served slots skip `downtime_ms`, and those of
+// the `leases` that still have that expiry are extended by as much.
+struct SetDate {
+  int64_t start_date = kNoStartDate;
+  Millis downtime_ms = 0;
+  std::vector<Expire::Key> leases = {};
+};
+
 // The only group level: the expiry index is swept, skipped serials are stored,
 // and a full session table drops old answers first.
 inline constexpr uint32_t kGroupLevel = 10;
@@ -227,10 +238,11 @@ struct SweepIndex {
 };
 
 // The position of each alternative is on disk.
-using Control = std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe,
-                             Trim, HoldFeed, RaiseFloor, SetSortedPrefixes,
-                             FillIndex, SweepIndex, RaiseGroupLevel,
-                             SweepExpiries, SetRestoredBackups, CollectPages>;
+using Control =
+    std::variant<Tick, Expire, Prepare, Finish, Forget, Subscribe, Trim,
+                 HoldFeed, RaiseFloor, SetSortedPrefixes, FillIndex, SweepIndex,
+                 RaiseGroupLevel, SweepExpiries, SetRestoredBackups,
+                 CollectPages, SetDate>;
 std::string EncodeControl(const Control& control);
 std::optional<Control> DecodeControl(absl::string_view bytes);
 bool IsEncodedFinish(absl::string_view control);

@@ -59,6 +59,7 @@ enum class MetaRecord : uint8_t {
   kLevel = 11,            // from feature level 10 on
   kSerialGaps = 12,       // from feature level 10 on
   kRestoredBackups = 13,  // from feature level 10 on
+  kStartDate = 14,
 };
 
 // Ids of sessions hold 24 bits of the group.

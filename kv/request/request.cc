@@ -216,6 +216,9 @@ absl::Status ValidateFields(const Step& step) {
   if (step.options.Has(Option::kRenewTtl) && !step.options.Has(Option::kTtl)) {
     return InvalidRequest("renew_ttl needs a time to live");
   }
+  if (step.options.Has(Option::kLease) && !step.options.Has(Option::kTtl)) {
+    return InvalidRequest("lease needs a time to live");
+  }
   return absl::OkStatus();
 }
 

@@ -38,6 +38,7 @@ enum class Option : uint8_t {
   kKeepTtl,
   kRenewTtl,  // increment sets kTtl also if the key exists
   kView,      // read from the view with this token (kv/request/view.h)
+  kLease,     // kTtl counts only while the group runs, so no date can end it
 };
 
 struct OptionRow {
@@ -89,6 +90,8 @@ constexpr OptionRow Describe(Option option) {
               .phrase = "a view",
               .range = "the token of a view",
               .smallest = 1};
+    case Option::kLease:
+      return {.name = "lease", .timed = true};
   }
   return {};
 }
@@ -182,11 +185,12 @@ constexpr ActionRow Describe(Action action) {
               .options = MaskOf(Option::kView),
               .variant_name = "get_stale"};
     case Action::kPut:
-      return {.name = "put",
-              .takes_value = true,
-              .options = MaskOf(kIfVersion, kBlind, kTtl, kHash, kKeepTtl),
-              .needs_disk_space = true,
-              .variant_name = "compare_and_swap"};
+      return {
+          .name = "put",
+          .takes_value = true,
+          .options = MaskOf(kIfVersion, kBlind, kTtl, kHash, kKeepTtl, kLease),
+          .needs_disk_space = true,
+          .variant_name = "compare_and_swap"};
     case Action::kDelete:
       return {.name = "delete",
               .options = MaskOf(kIfVersion, kBlind),
@@ -223,7 +227,7 @@ constexpr ActionRow Describe(Action action) {
     case Action::kTouch:
       return {.name = "touch",
               .summary = "Set or remove the time to live, and keep the version",
-              .options = MaskOf(kIfVersion, kTtl, kPersist),
+              .options = MaskOf(kIfVersion, kTtl, kPersist, kLease),
               .needs_one_of = MaskOf(kTtl, kPersist),
               .needs_existing_key = true,
               .keeps_version = true,

@@ -61,6 +61,9 @@ absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
           "in the `if` list");
     }
     if (step.InView()) return invalid("a transaction cannot read a view");
+    if (step.options.Has(Option::kLease)) {
+      return invalid("an operation in a transaction does not take lease");
+    }
     if (step.IsBlind() && step.action == Action::kDelete) {
       return invalid("a delete in a transaction does not take blind");
     }

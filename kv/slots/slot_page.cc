@@ -8,6 +8,7 @@
 #include "kv/base/coding.h"
 #include "kv/feed/feed_writer.h"
 #include "kv/format/records.h"
+#include "kv/slots/lease_index.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -76,7 +77,10 @@ class SlotPageReader {
            .sequence = one.sequence,
            .lifetime_ms = one.until - std::min(one.until - 1, point.clock)});
     }
-    return absl::OkStatus();
+    // Those beyond the limit are known again at their next renewal.
+    const absl::Status found = FindLeases(view_, group_, table, move.slots,
+                                          point.clock, &handover.leases);
+    return absl::IsResourceExhausted(found) ? absl::OkStatus() : found;
   }
 
   // Versions increase, so each key with this version or a later one has a

@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/format/records.h"
+#include "kv/slots/lease_index.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
@@ -93,6 +94,12 @@ struct SlotDataWriter {
       } else {
         batch->Delete(key);
       }
+    }
+    if (!page.handover || KV739_PLANTED(T9_leases_stay_behind_in_a_move))
+      return;
+    for (const Expire::Key& lease : page.handover->leases) {
+      const Slot slot = SlotOf(after.function, lease.key);
+      batch->Put(LeaseKey(group, slot, lease.expiry, lease.key), "");
     }
   }
 

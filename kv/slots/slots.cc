@@ -26,6 +26,7 @@ constexpr uint8_t kSlotChangeFormat = 1;
 
 // In front of a handover's number of clocks, which is never this high.
 constexpr uint64_t kNamedSubscriptionsMark = kSlotCount + 1;
+constexpr uint64_t kLeasesMark = kSlotCount + 2;
 
 // ---- parts of both forms ----
 
@@ -210,9 +211,15 @@ void EraseMove(Moves* moves, uint64_t id) {
 
 constexpr auto kHandoverLayout = [](auto& handover) {
   return [&handover](auto io) {
-    uint64_t count = handover.named.empty() ? handover.clocks.size()
-                                            : kNamedSubscriptionsMark;
+    const uint64_t after_leases = handover.named.empty()
+                                      ? handover.clocks.size()
+                                      : kNamedSubscriptionsMark;
+    uint64_t count = handover.leases.empty() ? after_leases : kLeasesMark;
     if (!io(Fixed(handover.fence_serial), count)) return false;
+    if (count == kLeasesMark) {
+      count = after_leases;
+      if (!io(handover.leases, count) || handover.leases.empty()) return false;
+    }
     if (count == kNamedSubscriptionsMark) {
       count = handover.clocks.size();
       if (!io(handover.named, count) || handover.named.empty()) return false;
@@ -518,6 +525,16 @@ const SlotExport* SlotTable::FindExport(uint64_t move) const {
 
 const SlotImport* SlotTable::FindImport(uint64_t move) const {
   return FindMoveIn(imports, move);
+}
+
+SlotTable WithDowntime(SlotTable table, Millis ms) {
+  table.clock_offsets.resize(kSlotCount);
+  for (Slot slot = 0; slot < kSlotCount; ++slot) {
+    if (table.served[slot]) table.clock_offsets[slot] += ms;
+  }
+  if (std::ranges::count(table.clock_offsets, 0) == kSlotCount)
+    table.clock_offsets.clear();
+  return table;
 }
 
 void AppendHandover(const Handover& handover, std::string* out) {

@@ -97,6 +97,8 @@ inline Millis SlotClock(const SlotTable* table, Slot slot, Millis group_clock) {
   if (table == nullptr || table->clock_offsets.empty()) return group_clock;
   return group_clock + table->clock_offsets[slot];
 }
+// Advances the clocks of the served slots.
+SlotTable WithDowntime(SlotTable table, Millis ms);
 
 // The record in the group's meta space. DATA_LOSS for anything that Encode does
 // not make.
@@ -158,7 +160,8 @@ struct Handover {
   Version fence_serial = 0;
   std::vector<Millis> clocks;  // of the move's slots, at the fence
   std::vector<Subscribe> subscriptions;
-  std::vector<HoldFeed> named = {};  // from feature level 6 on
+  std::vector<HoldFeed> named = {};      // from feature level 6 on
+  std::vector<Expire::Key> leases = {};  // see kv/slots/lease_index.h
 };
 void AppendHandover(const Handover& handover, std::string* out);
 bool ReadHandover(Reader* in, Handover* out);

@@ -40,6 +40,7 @@ bool IsDataModelMeta(raft::GroupId group, absl::string_view key,
           key == MetaRecordKey(group, MetaRecord::kFeedSize) ||
           key == MetaRecordKey(group, MetaRecord::kMapFloor) ||
           key == MetaRecordKey(group, MetaRecord::kLevel) ||
+          key == MetaRecordKey(group, MetaRecord::kStartDate) ||
           key == MetaRecordKey(group, MetaRecord::kOpenTransactions)) &&
          DecodeNumberPair(value, &numbers);
 }

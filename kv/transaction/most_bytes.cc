@@ -12,6 +12,7 @@ namespace {
 
 // A session rewrites its own record and one block of small answers.
 constexpr uint64_t kSessionRecordBytes = 40 << 10;
+constexpr uint64_t kSlotTableBytes = 128 << 10;
 
 // A key is also in the records of its expiry, the index, the feed and a move.
 uint64_t OverheadOf(absl::string_view key) { return 512 + 8 * key.size(); }
@@ -53,6 +54,13 @@ uint64_t MostBytesOfControl(absl::string_view encoded,
     return encoded.size() +
            MostBytesOfSteps(prepare->part, stored, kMaxTransactionDataBytes, 0);
   }
+  if (const auto* date = std::get_if<SetDate>(&control)) {
+    uint64_t bytes = date->leases.empty() ? 0 : kSlotTableBytes;
+    for (const Expire::Key& lease : date->leases) {
+      bytes += OverheadOf(lease.key) + 2 * StoredSize(stored, lease.key);
+    }
+    return bytes;
+  }
   return std::visit(
       [](const auto& one) {
         uint64_t bytes = 0;
@@ -72,6 +80,9 @@ uint64_t MostBytesOfPage(absl::string_view encoded) {
   if (page == nullptr) return 0;
   uint64_t bytes = 0;
   for (const SlotRecord& one : page->records) bytes += OverheadOf(one.key());
+  for (const Expire::Key& lease : page->handover.value_or(Handover()).leases) {
+    bytes += OverheadOf(lease.key);
+  }
   return bytes;
 }
 

@@ -35,7 +35,7 @@ uint64_t Nanos(absl::Duration duration) {
 
 bool IsNodeMessageKind(uint32_t kind) {
   return kind >= static_cast<uint32_t>(NodeMessage::Kind::kMap) &&
-         kind <= static_cast<uint32_t>(NodeMessage::Kind::kLinkRate);
+         kind <= static_cast<uint32_t>(NodeMessage::Kind::kDate);
 }
 
 // A batch without messages.

@@ -45,6 +45,7 @@ struct NodeMessage {
     kObstacle = 18,     // the sender recently had to hand over
     kHealth = 19,       // the sender's ailment, and whom it can connect to
     kLinkRate = 20,     // what the sender has committed over a full link
+    kDate = 21,         // server/replica/expiry/date_task.cc
   };
   Kind kind = Kind::kMap;
   std::string payload;

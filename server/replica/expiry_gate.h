@@ -1,9 +1,11 @@
 // A write decides by the state's clock whether its key has expired. This gate
-// tells a leader when that clock must first be brought up to date, and rejects
-// new expiries while keys expire faster than the group removes them.
+// tells a leader when that clock must first be brought up to date. During a
+// backlog, it admits one new expiry for every two keys that the group removes.
 #ifndef KV739_SERVER_REPLICA_EXPIRY_GATE_H_
 #define KV739_SERVER_REPLICA_EXPIRY_GATE_H_
 
+#include <algorithm>
+#include <cstddef>
 #include <memory>
 
 #include "server/replica/replica_context.h"
@@ -21,17 +23,28 @@ class ExpiryGate {
   void Set(kv::Millis next, bool overloaded) {
     next_ = next;
     overloaded_ = overloaded;
+    if (!overloaded) allowance_ = kMaxAllowance;
   }
   kv::Millis next() const { return next_; }
-  bool overloaded() const { return overloaded_; }
+  void OnRemoved(size_t keys) {
+    allowance_ = std::min(kMaxAllowance, allowance_ + keys);
+  }
   // The entry at `index` may bring keys that next() does not know of.
   void Expect(raft::Index index) { proposed_at_ = index; }
   void OnReady() { next_ = last_stamped_ = 0; }
   void OnStamped(kv::Millis now) { last_stamped_ = now; }
 
-  bool Rejects(const Operation& write) const {
+  // Counts the new expiries unless it rejects them.
+  bool RejectsNew(size_t expiries) {
+    if (!overloaded_) return false;
+    if (allowance_ < 2 * expiries) return true;
+    allowance_ -= 2 * expiries;
+    return false;
+  }
+  bool Rejects(const Operation& write) {
     return overloaded_ && write.options.Has(kv::Option::kTtl) &&
-           !write.row().needs_existing_key;
+           !write.options.Has(kv::Option::kLease) &&
+           !write.row().needs_existing_key && RejectsNew(1);
   }
   bool AnyKeyMayExpire() const {
     return replica_.machine->clock().has_expiries ||
@@ -52,9 +65,13 @@ class ExpiryGate {
   }
 
  private:
+  // In removed keys. It suffices for the largest transaction.
+  static constexpr size_t kMaxAllowance = 1 << 16;
+
   const ReplicaContext& replica_;
   kv::Millis next_ = 0;
   bool overloaded_ = false;
+  size_t allowance_ = kMaxAllowance;
   raft::Index proposed_at_;
   kv::Millis last_stamped_ = 0;
 };

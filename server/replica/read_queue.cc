@@ -60,6 +60,7 @@ void ReadQueue::OnReady(const raft::Ready& ready, Turn& turn) {
 // A get that finds no intent now may read any later state: its value was then
 // the current one at some moment in between.
 void ReadQueue::OnApplied(Turn& turn) {
+  if (confirmed_.empty() || (!replica_.Ready() && replica_.ClockRuns())) return;
   const raft::Index applied = replica_.core->applied();
   while (!confirmed_.empty() && (confirmed_.front().first <= applied ||
                                  KV739_PLANTED(R5_read_before_it_is_applied))) {

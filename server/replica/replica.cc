@@ -6,6 +6,7 @@
 #include "raft/planted.h"
 #include "raft/probe.h"
 #include "server/log/logging.h"
+#include "server/replica/expiry/date_task.h"
 #include "server/replica/snapshot/snapshot_replica.h"
 #include "server/replica/task_table.h"
 #include "server/replica/transaction/transaction_task.h"
@@ -457,10 +458,17 @@ void Replica::RunTasks() {
 void Replica::UpdateClock(Turn& turn) {
   context_.group_clock.Observe(
       machine_->clock(), turn.now_nanos,
-      context_.Ready() && !KV739_PLANTED(T2_clock_set_at_every_entry));
+      context_.ClockRuns() && !KV739_PLANTED(T2_clock_set_at_every_entry));
   if (context_.Ready() || !core_->IsLeader() ||
       (machine_->applied().term != core_->term() &&
        !KV739_PLANTED(T2_clock_set_before_the_log_is_applied))) {
+    return;
+  }
+  if (std::exchange(context_.clock_runs_in, core_->term()) != core_->term()) {
+    task(&kDateTask).Wake();
+  }
+  if (machine_->clock().start_date != kv::kNoStartDate &&
+      context_.dates_checked_in != core_->term()) {
     return;
   }
   context_.ready_in = core_->term();

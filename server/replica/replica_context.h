@@ -36,12 +36,19 @@ struct ReplicaContext {
 
   uint64_t ticks = 0;      // also counts those that the replica rested for
   uint64_t map_floor = 0;  // the machine's
+  // The last terms in which it has reached each of these steps as the leader.
+  raft::Term clock_runs_in;
+  raft::Term dates_checked_in;
   raft::Term ready_in;
   ReplicaTask* transactions = nullptr;
   const std::shared_ptr<OwnRequests> own = std::make_shared<OwnRequests>();
   bool tasks_requested = false;  // entries or reads, since the last proposal
 
   // It leads and has applied all entries of earlier terms, so its clock counts.
+  bool ClockRuns() const {
+    return core->IsLeader() && clock_runs_in == core->term();
+  }
+  // It has also added any downtime to the clocks of its slots.
   bool Ready() const { return core->IsLeader() && ready_in == core->term(); }
   kv::Millis Now(uint64_t now_nanos) const;
   // The request met an intent, or a key whose time is up.

@@ -105,9 +105,13 @@ class TaskContext {
   void Yield(ReplicaTask* task);
 
   // The replica leads, and has applied all entries of earlier terms.
+  bool clock_runs() const;
+  // It has also called NoteDatesChecked(), if the group has a start date.
   bool ready() const;
+  void NoteDatesChecked();
   kv::Millis now() const;  // the group's clock
   uint64_t WallMillis() const;
+  uint64_t MonotonicNanos() const;
   void RequestTick();  // an entry that brings the state's clock up to now()
   kv::NewExpiries TakeNewExpiries();
   void NoteCollectionsIn(std::shared_ptr<kv::CollectionChanges> changes);

@@ -182,6 +182,17 @@ void TaskContext::Yield(ReplicaTask* task) {
   shared_.loop->turn().cut_short = replica_.task_yielded_ = true;
 }
 
+void TaskContext::NoteDatesChecked() {
+  if (ready()) return;
+  shared_.dates_checked_in = core().term();
+  replica_.UpdateClock(shared_.loop->turn());
+  replica_.reads_.OnApplied(shared_.loop->turn());
+}
+
+uint64_t TaskContext::MonotonicNanos() const {
+  return shared_.clock->MonotonicNanos();
+}
+bool TaskContext::clock_runs() const { return shared_.ClockRuns(); }
 bool TaskContext::ready() const { return shared_.Ready(); }
 kv::Millis TaskContext::now() const { return shared_.Now(turn().now_nanos); }
 uint64_t TaskContext::WallMillis() const { return shared_.clock->WallMillis(); }

@@ -7,6 +7,7 @@
 #include "server/replica/audit/audit_task.h"
 #include "server/replica/backup/backup_task.h"
 #include "server/replica/collection/collection_task.h"
+#include "server/replica/expiry/date_task.h"
 #include "server/replica/expiry/expiry_task.h"
 #include "server/replica/expiry/sweep_task.h"
 #include "server/replica/feed/feed_task.h"
@@ -24,6 +25,7 @@ absl::Span<const TaskType* const> TaskTypes() {
       &kAuditTask, &kMoveTask,   &kExpiryTask,     &kTransactionTask,
       &kFeedTask,  &kBackupTask, &kIndexTask,      &kQuotaTask,
       &kQueueTask, &kSweepTask,  &kCollectionTask, &kViewTask,
+      &kDateTask,
   };
   return kTypes;
 }

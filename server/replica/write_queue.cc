@@ -114,7 +114,14 @@ void WriteQueue::Enqueue(Operation&& write) {
 }
 
 void WriteQueue::Request(Operation&& write) {
-  if (write.IsTimed()) timed_writes_wait_ = true;
+  if (write.IsTimed()) {
+    timed_writes_wait_ = true;
+    // Replicas of the previous release could not decode it.
+    if (write.options.Has(kv::Option::kLease) &&
+        replica_.maps->Get()->feature_level < kv::kFeatureLevel) {
+      write.options.Clear(kv::Option::kLease);
+    }
+  }
   ++enqueued_;
   if (write.share.cost == 0) write.share.cost = kv::Pacer::ShareOf(write).cost;
   backlog_.Start(write.share, replica_.loop->turn());

@@ -23,6 +23,7 @@
 #include "tests/simulation/workloads/world_large_values.h"
 #include "tests/simulation/workloads/world_locks.h"
 #include "tests/simulation/workloads/world_new_cluster.h"
+#include "tests/simulation/workloads/world_outages.h"
 #include "tests/simulation/workloads/world_overload.h"
 #include "tests/simulation/workloads/world_queues.h"
 #include "tests/simulation/workloads/world_range_deletes.h"
@@ -145,6 +146,7 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kTightDisks, &NewTightDisks),
         std::pair(Fault::kCatchUp, &NewCatchUp),
         std::pair(Fault::kOverload, &NewOverload),
+        std::pair(Fault::kOutages, &NewOutages),
         std::pair(Fault::kViews, &NewViewReaders)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }

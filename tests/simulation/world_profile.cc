@@ -113,6 +113,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"standby", 60, 0},
     {"demotions", 60, 0},
     {"overload", 0, 0},  // in one world of fifty
+    {"outages", 0, 0},   // the same
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -135,6 +136,7 @@ constexpr uint64_t kGroupSizeStream = 0x3035;
 constexpr uint64_t kViewStream = 0x71e3;
 constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr uint64_t kOverloadStream = 0x10ad;
+constexpr uint64_t kOutagesStream = 0x0da7e;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -417,7 +419,7 @@ void DrawGroupSizes(const Options& options, Profile* p) {
   }
   // These allow no change of leader, and know who is in the first group.
   if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp) ||
-      p->has(Fault::kOverload)) {
+      p->has(Fault::kOverload) || p->has(Fault::kOutages)) {
     Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   }
   // These count on the servers that each group has.
@@ -523,7 +525,7 @@ Profile DrawProfile(const Options& options) {
   sim::SimRandom unused(0);  // for kinds that are drawn below
   for (size_t i = 0; i < kFaults; ++i) {
     sim::SimRandom& source =
-        i == static_cast<size_t>(Fault::kOverload)     ? unused
+        i >= static_cast<size_t>(Fault::kOverload)     ? unused
         : i >= static_cast<size_t>(Fault::kStandby)    ? standby
         : i == static_cast<size_t>(Fault::kViews)      ? views
         : i > static_cast<size_t>(Fault::kColdKeys)    ? unused
@@ -558,12 +560,15 @@ Profile DrawProfile(const Options& options) {
     p.faults.set(catch_up);
   }
   KeepAlone(Fault::kCatchUp, options, &p);
-  const auto overload = static_cast<size_t>(Fault::kOverload);
-  if (!options.without[overload] &&
-      sim::SimRandom(options.seed + kOverloadStream).Chance(1, 50)) {
-    p.faults.set(overload);
+  for (const auto& [fault, stream] :
+       {std::pair(Fault::kOverload, kOverloadStream),
+        {Fault::kOutages, kOutagesStream}}) {
+    if (!options.without[static_cast<size_t>(fault)] &&
+        sim::SimRandom(options.seed + stream).Chance(1, 50)) {
+      p.faults.set(static_cast<size_t>(fault));
+    }
+    KeepAlone(fault, options, &p);
   }
-  KeepAlone(Fault::kOverload, options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {
@@ -685,6 +690,7 @@ Profile DrawProfile(const Options& options) {
     p.workers = 1;
     p.value_bytes = std::min(p.value_bytes, 200u);
   }
+  if (p.has(Fault::kOutages)) p.servers = p.servers < 5 ? 3 : 5;
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   return p;
 }

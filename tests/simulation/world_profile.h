@@ -127,6 +127,7 @@ enum class Fault : uint8_t {
   kStandby,    // see world_standby.h
   kDemotions,  // see world_demotions.h
   kOverload,   // see world_overload.h
+  kOutages,    // see world_outages.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

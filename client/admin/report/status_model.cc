@@ -22,7 +22,7 @@ namespace {
 
 // A move that has got nothing for so long needs somebody.
 constexpr double kStuckSeconds = 600;
-// With this backlog, a leader rejects writes with a time to live.
+// With this backlog, a leader limits writes with a time to live.
 constexpr double kMaxExpiryBacklogSeconds = 10;
 
 // Looks up answers by node id for the time of one BuildView.
@@ -619,7 +619,7 @@ void AddKeyProblems(const ClusterAnswers& answers, ClusterView* view) {
     const double backlog = leader.replica->expiry_backlog_seconds();
     if (backlog < kMaxExpiryBacklogSeconds) continue;
     view->problems.push_back(absl::StrFormat(
-        "group %d is %.0f s behind in removing expired keys, and rejects "
+        "group %d is %.0f s behind in removing expired keys, and limits "
         "writes with a time to live",
         group, backlog));
   }

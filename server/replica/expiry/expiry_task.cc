@@ -18,7 +18,7 @@ namespace {
 // One round searches in the background, then proposes what it has found.
 constexpr size_t kSlotsOfRound = 1024;
 constexpr size_t kKeysOfRound = 16 * kv::kMaxExpiredKeys;
-// Between ticks of the log. A server that starts and leads loses so much time.
+// Between ticks of the log. A lease can gain so much at a restart.
 constexpr kv::Millis kTickSoonMs = 1000;
 constexpr kv::Millis kTickLaterMs = 10'000;
 constexpr kv::Millis kSoonMs = 60'000;
@@ -222,7 +222,9 @@ class ExpiryTask final : public ReplicaTask {
     ++round_->entries;
     const auto weight = static_cast<uint32_t>(expire.keys.size());
     context_.Propose(std::move(expire), weight,
-                     [this, round = round_](const kv::Result& result) {
+                     [this, weight, round = round_](const kv::Result& result) {
+                       if (result.ok())
+                         context_.writes().expiry().OnRemoved(weight);
                        round->failed = round->failed || !result.ok();
                        if (--round->entries == 0 && round == round_ && Update())
                          EndRound();

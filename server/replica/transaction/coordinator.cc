@@ -49,8 +49,8 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   request.weight = static_cast<uint32_t>(whole.size());
   run->request = std::move(request);
   std::string why = context_.WhyRejected(
-      run->request.sets_expiry, runs_ + context_.open().decisions().size(),
-      run_bytes_);
+      run->request.sets_expiry ? run->request.weight : 0,
+      runs_ + context_.open().decisions().size(), run_bytes_);
   ++runs_;
   run_bytes_ += run->bytes;
   if (!why.empty())

@@ -50,7 +50,7 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
   const kv::OpenTransactions& open = context_.open();
   call->adds_data = !request.only_removes && part.NeedsDiskSpace();
   call->joins_hashes = request.joins_hashes;
-  std::string why = context_.WhyRejected(part.SetsExpiry(),
+  std::string why = context_.WhyRejected(part.SetsExpiry() ? part.size() : 0,
                                          calls_.size() + open.prepared().size(),
                                          call_bytes_ + open.prepared_bytes());
   if (id.piece() != 0 && open.piece_bytes() >= context_.options().piece_bytes) {

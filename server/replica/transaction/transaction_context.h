@@ -82,15 +82,15 @@ class TransactionContext : public TaskContext {
 
   // Why a transaction cannot begin now, or "". `open` and `open_bytes` are of
   // those that this group has in the same role.
-  std::string WhyRejected(bool sets_expiry, size_t open,
+  std::string WhyRejected(size_t most_expiries, size_t open,
                           uint64_t open_bytes) const {
     if (open >= kv::kMaxOpenTransactions ||
         open_bytes >= options().transaction_bytes) {
       return absl::StrCat("group ", group().value(),
                           " has too many open transactions");
     }
-    return sets_expiry && writes().expiry().overloaded() ? ExpiryGate::kBacklog
-                                                         : "";
+    return writes().expiry().RejectsNew(most_expiries) ? ExpiryGate::kBacklog
+                                                       : "";
   }
   void Claim(LockQueue::Claim claim) {
     writes().AddGate(gate_);

@@ -14,6 +14,7 @@
 #include "kv/feed/feed_writer.h"
 #include "kv/transaction/open_transactions.h"
 #include "tests/simulation/faults/world_tight_disks.h"
+#include "tests/simulation/machine/sim_server.h"
 #include "tests/simulation/workloads/world_backups.h"
 #include "tests/simulation/workloads/world_ranges.h"
 #include "tests/simulation/world.h"
@@ -205,7 +206,10 @@ void Model::Follow(LogFollower* log, const Committed& next) {
   if (kv::TakesSession(command.op) && command.op != kv::Op::kSettleBatch &&
       WasExecuted(*applied) && !absl::StrContains(command.value, kTightPrefix))
     Execute(*log, next, *applied);
-  if (command.op == kv::Op::kControl) FollowCollection(*log, command);
+  if (command.op == kv::Op::kControl) {
+    FollowCollection(*log, command);
+    FollowDowntime(*log, command);
+  }
 
   for (auto& [name, key] : keys_) {
     FollowSlot(*log, name, &key);
@@ -251,6 +255,30 @@ void Model::FollowCollection(const LogFollower& log,
     if (IsPageInUse(name)) Fail("P40 a page that is in use is collected");
     key.history.push_back({ChangeKind::kDelete, {}, step_});
     ++world_->result().collected_pages;
+  }
+}
+
+void Model::FollowDowntime(const LogFollower& log, const kv::Command& command) {
+  const std::optional<kv::Control> control = kv::DecodeControl(command.value);
+  const auto* const date =
+      control ? std::get_if<kv::SetDate>(&*control) : nullptr;
+  if (date == nullptr || date->downtime_ms == 0) return;
+  const auto wrong_dates = absl::c_count_if(
+      world_->servers(),
+      [](const auto& server) { return server->clock().was_wrong(); });
+  ++step_;
+  for (auto& [name, key] : keys_) {
+    const ModelValue value = key.history.back().after;
+    if (!Serves(log, key) || value.expiry == 0) continue;
+    if (!key.is_lease) {
+      // Two servers can be a majority.
+      if (wrong_dates > 1) key.lives_until = 0;
+    } else if (absl::c_any_of(date->leases, [&](const kv::Expire::Key& lease) {
+                 return lease.key == name && lease.expiry == value.expiry;
+               })) {
+      key.history.push_back({ChangeKind::kTouched, value, step_});
+      key.history.back().after.expiry += date->downtime_ms;
+    }
   }
 }
 
@@ -370,7 +398,11 @@ void Model::Execute(const LogFollower& log, const Committed& next,
     Fail(
         absl::StrCat("P18 a write sees its key late: ", DescribeCall(request)));
   }
-  call->answer = ExecuteWrite(request, applied.version);
+  kv::Step write = request;
+  // A cluster with a server of the previous release has no leases.
+  if (!command.options.Has(kv::Option::kLease))
+    write.options.Clear(kv::Option::kLease);
+  call->answer = ExecuteWrite(write, applied.version);
 }
 
 ModelOutcome Model::EvaluateAt(const kv::Transaction& transaction,
@@ -475,6 +507,7 @@ void Model::Change(const kv::Step& write, const kv::StepResult& result) {
   }
   if (ttl != 0 || key.history.back().step != step_) key.pending_ttl = ttl;
   change.ttl = ttl;
+  if (ttl != 0) key.is_lease = write.options.Has(kv::Option::kLease);
   key.history.push_back(std::move(change));
 }
 

@@ -105,6 +105,7 @@ class Model {
     // A time to live counts from the entry that stores the value.
     kv::Millis pending_ttl = 0;
     uint64_t lives_until = 0;  // at least; true time
+    bool is_lease = false;
 
     raft::GroupId group = raft::kNoGroup;  // that serves it, or did last
     std::optional<kv::Millis> fenced_at;   // on its slot's clock
@@ -124,6 +125,7 @@ class Model {
   void Expire(const LogFollower& log, kv::Millis clock);
   void FollowSlot(const LogFollower& log, const std::string& name, Key* key);
   void FollowCollection(const LogFollower& log, const kv::Command& command);
+  void FollowDowntime(const LogFollower& log, const kv::Command& command);
   void CompareStored(const LogFollower& log, const std::string& name, Key* key);
 
   void Execute(const LogFollower& log, const Committed& next,

@@ -54,13 +54,21 @@ class SimClock : public server::Clock {
   }
   void SetRate(uint64_t rate) { rate_ = rate; }  // before anybody looks
   uint64_t rate() const { return rate_; }
-  void SetWallOffset(int64_t ms) { wall_offset_ = static_cast<uint64_t>(ms); }
-  void StepWall(int64_t ms) { wall_offset_ += static_cast<uint64_t>(ms); }
+  void SetWallOffset(int64_t ms) {
+    wall_offset_ = 0;
+    StepWall(ms);
+  }
+  void StepWall(int64_t ms) {
+    wall_offset_ += static_cast<uint64_t>(ms);
+    was_wrong_ = true;
+  }
+  bool was_wrong() const { return was_wrong_; }
 
  private:
   const EventQueue* const queue_;
   uint64_t rate_ = 1000;
   uint64_t wall_offset_ = 0;
+  bool was_wrong_ = false;
 };
 
 // Whom an answer is for.

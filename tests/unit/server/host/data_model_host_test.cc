@@ -694,6 +694,28 @@ TEST_F(DataModelHostTest, ManyWatchesDoNotRecordUnrelatedKeys) {
   EXPECT_GT(StatsOf(0).feed_bytes, 0u);
 }
 
+TEST_F(DataModelHostTest, ALeaseOutlastsAMoveAndADowntime) {
+  Start();
+  const std::string lease = KeyIn(0, "lease"), brief = KeyIn(1, "brief"),
+                    lasting = KeyIn(1, "lasting");
+  kv::Request put{Write(Action::kPut, lease, "v", 60'000)};
+  put.options.Set(kv::Option::kLease);
+  ASSERT_TRUE(Do(put).ok());
+  ASSERT_TRUE(Do({Write(Action::kPut, brief, "v", 60'000)}).ok());
+  ASSERT_TRUE(Do({Write(Action::kPut, lasting, "v", 7'200'000)}).ok());
+  Move(lease, 1);
+  AwaitMoves();
+  const int servers = static_cast<int>(cluster_->map().nodes.size());
+  for (int n = 0; n < servers; ++n) cluster_->Crash(n);
+  cluster_->clock().SetWall(cluster_->clock().WallMillis() + 3'600'000);
+  for (int n = 0; n < servers; ++n) cluster_->Restart(n);
+  cluster_->ElectLeader(Group(1));
+  const kv::Result gone = Get(brief);
+  EXPECT_TRUE(gone.ok() && !gone.found);
+  EXPECT_NEAR(Get(lease).ttl_ms, 50'000, 10'000);
+  EXPECT_NEAR(Get(lasting).ttl_ms, 3'600'000, 30'000);
+}
+
 TEST_F(DataModelHostTest, WatchedKeysExpireAheadOfABacklog) {
   constexpr size_t kCacheKeys = 8000, kLocks = 20;
   cluster_ = std::make_unique<testing::HostCluster>(1);
