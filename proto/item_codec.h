@@ -12,12 +12,15 @@ namespace kv739 {
 template <typename Message>
 void EncodeItem(kv::Item* in, Message* out) {
   auto& [value, version, ttl_ms, expiry, type] = *in;
-  out->set_value(std::move(value));
+  if (!kv::IsCollection(type)) {
+    out->set_value(std::move(value));
+  } else if constexpr (requires { out->collection(); }) {
+    out->set_collection(kv::NameOf(type));
+  }
   out->set_version(version);
   out->set_ttl_ms(ttl_ms);
   out->set_expiry(expiry);
-  out->set_hash(type == kv::ValueType::kHash ||
-                type == kv::ValueType::kLargeHash);
+  out->set_hash(type == kv::ValueType::kHash);
 }
 
 template <typename Message>

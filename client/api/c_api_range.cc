@@ -20,6 +20,8 @@ struct kv739_range_job {
 namespace kv739::client {
 namespace {
 
+static_assert(KV739_MAX_LISTED_KEY == kv::kMaxLongKeyBytes);
+
 constexpr int kRangePageFlags =
     KV739_SCAN_KEYS_ONLY | KV739_SCAN_STALE | KV739_RANGE_REVERSE;
 

@@ -12,6 +12,7 @@
 #include "client/api/pages.h"
 #include "client/api/requests.h"
 #include "kv/base/types.h"
+#include "kv/request/range.h"
 
 namespace kv739::client {
 namespace {
@@ -58,17 +59,17 @@ int ScanArguments::Make(kv::Request* request) const {
   if ((flags & ~(KV739_SCAN_KEYS_ONLY | KV739_SCAN_STALE)) != 0) {
     return Fail(KV739_E_INVALID, absl::StrCat("unknown scan flags in ", flags));
   }
-  auto scan = std::make_shared<kv::ScanRequest>();
-  scan->slot = cursor->slot;
-  scan->from.assign(cursor->from, cursor->from_length);
+  kv::ScanRequest scan;
+  scan.slot = cursor->slot;
+  scan.from.assign(cursor->from, cursor->from_length);
   if (prefix_length > 0) {
-    scan->prefix.assign(static_cast<const char*>(prefix), prefix_length);
+    scan.prefix.assign(static_cast<const char*>(prefix), prefix_length);
   }
-  scan->max_keys = static_cast<uint32_t>(std::min(max_keys, kMaxPageKeys));
-  scan->keys_only = (flags & KV739_SCAN_KEYS_ONLY) != 0;
-  request->action = kv::Action::kScan;
-  request->stale = (flags & KV739_SCAN_STALE) != 0;
-  request->scan = std::move(scan);
+  scan.max_keys = static_cast<uint32_t>(std::min(max_keys, kMaxPageKeys));
+  scan.keys_only = (flags & KV739_SCAN_KEYS_ONLY) != 0;
+  scan.short_position = true;
+  *request =
+      kv::ScanPageRequest(std::move(scan), (flags & KV739_SCAN_STALE) != 0);
   return KV739_OK;
 }
 

@@ -77,7 +77,8 @@ std::shared_ptr<Client> Current() {
 }
 
 // One operation on the process's client: 0, 1 or -1.
-int RunSized(kv739_operation operation, kv739_result** result) {
+int RunSized(kv739_operation operation, kv::Takes takes,
+             kv739_result** result) {
   if (result != nullptr) *result = nullptr;
   kv739_client handle{Current()};
   if (handle.client == nullptr) {
@@ -86,40 +87,49 @@ int RunSized(kv739_operation operation, kv739_result** result) {
   if (operation.key.length == 0) {
     operation.key = {kEmptyKey.data(), kEmptyKey.size()};
   }
-  const kv739_request request = RequestOf(operation);
-  return std::max(kv739_client_execute(&handle, &request, 0, result), -1);
+  std::shared_ptr<Client> own;
+  kv::Request request;
+  if (Enter(&handle, 0, true, &own) != KV739_OK ||
+      MakeRequest(RequestOf(operation), &request) != KV739_OK) {
+    return -1;
+  }
+  request.takes = takes;
+  return std::max(
+      Collect(RunSync(own.get(), std::move(request), 0).get(), result), -1);
 }
 
-// Copies a value into a classic buffer.
-int CopyOut(const kv739_result& outcome, const char* what, char* buffer) {
-  if (outcome.value.size() > KV739_MAX_CLASSIC_VALUE) {
-    return FailClassic(
-        KV739_E_TOO_SMALL,
-        absl::StrCat(what, " has ", outcome.value.size(),
-                     " bytes, a buffer of the classic calls holds ",
-                     KV739_MAX_CLASSIC_VALUE));
-  }
-  const size_t length = outcome.value.size();
-  // A C string would end there, and nobody would know.
-  if (std::memchr(outcome.value.data(), '\0', length) != nullptr) {
-    return FailClassic(
-        KV739_E_TOO_SMALL,
-        absl::StrCat(what, " has ", length,
-                     " bytes and contains a NUL, which a C string cannot hold; "
-                     "use kv739_get_sized or kv739_put_sized"));
-  }
-  std::memcpy(buffer, outcome.value.c_str(), length + 1);
-  return 0;
+int FailAsNoText(int code, absl::string_view what) {
+  return FailClassic(
+      code, absl::StrCat(what, " has more than ", KV739_MAX_CLASSIC_VALUE,
+                         " bytes or contains a NUL, so the buffer of a classic "
+                         "call cannot hold it; "
+                         "use kv739_get_sized or kv739_put_sized"));
 }
 
 // Copies the result to `buffer` unless that is null.
-int RunOnText(int kind, const char* key, kv739_slice value, const char* what,
-              char* buffer) {
+int RunOnText(int kind, const char* key, kv739_slice value, char* buffer) {
+  static_assert(KV739_MAX_CLASSIC_VALUE == kv::kMaxTextBytes);
   if (key == nullptr) return FailClassic(KV739_E_INVALID, "the key is NULL");
+  const kv::Takes takes = kind == KV739_GET   ? kv::Takes::kValue
+                          : buffer != nullptr ? kv::Takes::kText
+                                              : kv::Takes::kNothing;
   kv739_result* made = nullptr;
-  const int code = RunSized({kind, {key, strlen(key)}, value}, &made);
+  const int code = RunSized({kind, {key, strlen(key)}, value}, takes, &made);
   const std::unique_ptr<kv739_result> result(made);
-  return code == 0 && buffer != nullptr ? CopyOut(*result, what, buffer) : code;
+  if (code < 0 && LastReason() == kv::Code::kValueTooLarge) {
+    return FailAsNoText(KV739_E_TOO_SMALL,
+                        "nothing was written, because the old value");
+  }
+  if (code != 0 || buffer == nullptr) return code;
+  const std::string& text = result->value;
+  if (text.size() <= KV739_MAX_CLASSIC_VALUE && !text.contains('\0')) {
+    std::memcpy(buffer, text.c_str(), text.size() + 1);
+    return 0;
+  }
+  if (kind == KV739_GET) return FailAsNoText(KV739_E_TOO_SMALL, "the value");
+  // Below feature level 15, servers do not check it.
+  return FailAsNoText(KV739_E_UNKNOWN,
+                      "the write was applied, but the old value");
 }
 
 int Init(const char* config) {
@@ -216,7 +226,7 @@ int kv739_get(const char* key, char* value) {
       return Fail(KV739_E_INVALID, "the buffer for the value is NULL");
     }
     value[0] = '\0';
-    return RunOnText(KV739_GET, key, {}, "the value", value);
+    return RunOnText(KV739_GET, key, {}, value);
   });
 }
 
@@ -231,22 +241,23 @@ int kv739_put(const char* key, const char* value, char* old_value) {
                                " bytes, the limit of the classic calls is ",
                                KV739_MAX_CLASSIC_VALUE));
     }
-    return RunOnText(KV739_PUT, key, {value, length},
-                     "the write was applied, but the old value", old_value);
+    return RunOnText(KV739_PUT, key, {value, length}, old_value);
   });
 }
 
 int kv739_get_sized(const void* key, size_t key_length, kv739_result** result) {
   return GuardedClassic([&] {
-    return RunSized({KV739_GET, {key, key_length}}, result);
+    return RunSized({KV739_GET, {key, key_length}}, kv739::kv::Takes::kValue,
+                    result);
   });
 }
 
 int kv739_put_sized(const void* key, size_t key_length, const void* value,
                     size_t value_length, kv739_result** result) {
   return GuardedClassic([&] {
+    using enum kv739::kv::Takes;
     return RunSized({KV739_PUT, {key, key_length}, {value, value_length}},
-                    result);
+                    result != nullptr ? kValue : kNothing, result);
   });
 }
 

@@ -78,8 +78,7 @@ const char* kv739_strerror(int code) {
 }
 
 int kv739_maybe_applied(int code) {
-  // A write whose old value did not fit has been done.
-  return code >= 0 || code == KV739_E_UNKNOWN || code == KV739_E_TOO_SMALL;
+  return code >= 0 || code == KV739_E_UNKNOWN;
 }
 
 int kv739_is_retryable(int code) {

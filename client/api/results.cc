@@ -23,9 +23,14 @@ const char* BytesOf(const std::string& bytes, size_t* length) {
   return bytes.c_str();
 }
 
-// Also one that is listed or watched without its value.
-int IsHash(const kv::Item& item) {
-  return item.is_hash() || item.type == kv::ValueType::kLargeHash ? 1 : 0;
+// A listing has the roots of collections.
+const char* ValueBytesOf(const kv::Item& item, size_t* length) {
+  return BytesOf(OrEmpty(kv::IsCollection(item.type) ? nullptr : &item).value,
+                 length);
+}
+
+const char* CollectionOf(const kv::Item& item) {
+  return kv::IsCollection(item.type) ? kv::NameOf(item.type) : nullptr;
 }
 
 }  // namespace
@@ -55,7 +60,7 @@ const char* kv739_result_value(const kv739_result* result, size_t* length) {
 }
 const char* kv739_scan_result_value(const kv739_scan_result* result,
                                     size_t index, size_t* length) {
-  return BytesOf(EntryOf(result, index).value, length);
+  return ValueBytesOf(EntryOf(result, index), length);
 }
 const char* kv739_event_value(const kv739_event* event, size_t* length) {
   return BytesOf(OrEmpty(event).value, length);
@@ -98,10 +103,21 @@ int kv739_result_is_hash(const kv739_result* result) {
   return OrEmpty(result).is_hash() ? 1 : 0;
 }
 int kv739_scan_result_is_hash(const kv739_scan_result* result, size_t index) {
-  return IsHash(EntryOf(result, index));
+  return EntryOf(result, index).is_hash() ? 1 : 0;
 }
 int kv739_event_is_hash(const kv739_event* event) {
-  return IsHash(OrEmpty(event));
+  return OrEmpty(event).is_hash() ? 1 : 0;
+}
+
+const char* kv739_result_collection(const kv739_result* result) {
+  return CollectionOf(OrEmpty(result));
+}
+const char* kv739_scan_result_collection(const kv739_scan_result* result,
+                                         size_t index) {
+  return CollectionOf(EntryOf(result, index));
+}
+const char* kv739_event_collection(const kv739_event* event) {
+  return CollectionOf(OrEmpty(event));
 }
 
 }  // extern "C"

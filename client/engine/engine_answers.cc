@@ -5,7 +5,8 @@
 #include "absl/strings/str_cat.h"
 #include "client/engine/engine.h"
 #include "kv/base/plural.h"
-#include "kv/request/hash_roots.h"
+#include "kv/cluster/slot_route.h"
+#include "kv/request/roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
@@ -25,6 +26,25 @@ bool DecodeTransactionIn(const kv::Request& request, kv::Result* answer) {
   return sent != nullptr && got != nullptr &&
          got->results.size() ==
              sent->branches[got->succeeded ? kv::kThen : kv::kElse].size();
+}
+
+// Ends the page before its last short key, or before the slot of its long ones.
+// False if the next page would then be the same.
+bool ShortenPosition(const kv::ClusterMap& map, const kv::ScanRequest& scan,
+                     kv::ScanPage* page) {
+  if (page->next_from.size() <= kv::kMaxKeyBytes) return true;
+  std::vector<kv::ScanPage::Entry>& entries = page->entries;
+  while (page->next_from.size() > kv::kMaxKeyBytes) {
+    page->next_from.clear();
+    if (entries.empty() || map.SlotOf(entries.back().key) != page->next_slot)
+      break;
+    page->next_from = std::move(entries.back().key);
+    entries.pop_back();
+  }
+  return !entries.empty() ||
+         page->next_slot !=
+             kv::FirstSlotOfScan(map, static_cast<kv::Slot>(scan.slot),
+                                 scan.from);
 }
 
 }  // namespace
@@ -175,8 +195,16 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
                  "the server's result of the transaction is malformed");
     return;
   }
-  if (request.extension == nullptr)
-    kv::HideHashRoots(!request.IsWrite(), &answer);
+  if (kv::MayHaveRoots(answer) && request.extension == nullptr)
+    kv::HideRoots(!request.IsWrite(), &answer);
+  if (request.scan != nullptr && request.scan->short_position &&
+      !ShortenPosition(router_.map(), *request.scan, answer.page.get())) {
+    FinishFailed(
+        operation, kv::Code::kValueTooLarge,
+        "the page would end among keys of more than 256 bytes, which a "
+        "scan's cursor cannot hold; use larger pages, or a range");
+    return;
+  }
   if (request.IsSet()) {
     // Servers of the first release tell all the same.
     answer.found = false;

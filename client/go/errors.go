@@ -19,7 +19,7 @@ var (
 	ErrClosed         = errors.New("closed")
 	ErrInternal       = errors.New("internal error")
 
-	// ErrRefused means that the stored value does not allow the write, as with a
+	// ErrRefused means that the stored value does not allow the call, as with a
 	// counter that would leave its bounds, or that some servers are too old.
 	ErrRefused = errors.New("request rejected by the cluster")
 	// ErrConflict means that the key does not have the expected version.

@@ -27,6 +27,11 @@ type Result struct {
 	TTL     time.Duration // of a read: the time until the key expires, or 0
 	Expiry  uint64        // of a read: a number for [ExpiryIs], not a date
 	IsHash  bool          // Value is an encoded hash, as Redis commands store it
+
+	// Collection is the type, such as "list", if a listing, an event, a delete or
+	// a conflict has found a Redis collection that is no value. [Get] and [Put]
+	// fail on such a key with [ErrRefused]; [Set] overwrites it.
+	Collection string
 }
 
 // Int returns the value of a counter, which is 0 for a missing key.
@@ -127,7 +132,7 @@ func (c *Client) requestOf(op Op) *pb.ExecuteRequest {
 }
 
 func resultOf(r *pb.ExecuteResponse) Result {
-	return Result{r.Found, r.Value, r.Version, duration(r.TtlMs), r.Expiry, r.Hash}
+	return Result{r.Found, r.Value, r.Version, duration(r.TtlMs), r.Expiry, r.Hash, r.Collection}
 }
 
 func milliseconds(d time.Duration) uint64 {

@@ -22,9 +22,6 @@ type Range struct {
 type Entry struct {
 	Key string
 	Result
-	// Collection is the type, such as "list", if the key holds a Redis
-	// collection. Clients cannot interpret its Value.
-	Collection string
 }
 
 // Range yields keys in order, and fetches one page at a time. An error ends the
@@ -51,7 +48,7 @@ func (c *Client) rangeIn(ctx context.Context, keys Range, view uint64) iter.Seq2
 				return
 			}
 			for _, e := range page.Entries {
-				entry := Entry{c.ownKey(e.Key), Result{true, e.Value, e.Version, duration(e.TtlMs), e.Expiry, e.Hash}, e.Collection}
+				entry := Entry{c.ownKey(e.Key), Result{true, e.Value, e.Version, duration(e.TtlMs), e.Expiry, e.Hash, e.Collection}}
 				if entry.Key != "" && !yield(entry, nil) {
 					return
 				}

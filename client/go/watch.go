@@ -93,7 +93,7 @@ func (w *Watch) Next(ctx context.Context) (Event, error) {
 			w.saveCursor()
 			found := e.Kind == pb.WatchEvent_PUT || e.Kind == pb.WatchEvent_TOUCHED
 			event := Event{eventTypes[e.Kind], w.client.ownKey(e.Key),
-				Result{found, e.Value, e.Version, duration(e.TtlMs), e.Expiry, e.Hash}, e.Listed}
+				Result{found, e.Value, e.Version, duration(e.TtlMs), e.Expiry, e.Hash, e.Collection}, e.Listed}
 			if event.Key != "" || len(e.Key) == 0 {
 				return event, nil
 			}

@@ -323,11 +323,13 @@ class StateMachineImpl : public StateMachine {
   }
 
   // What a put or a delete replaces changes nothing of what it leaves:
-  // followers need not look, unless the answer is kept for a session.
+  // followers need not look, unless the answer is kept for a session, or the
+  // old value can make a put fail.
   bool AsksForOldValue(const Command& command) const {
     if (command.op == Op::kSet || command.old) return false;
     return wants_old_values_ || command.session != 0 ||
-           !MayCarryOldValue(command.op);
+           !MayCarryOldValue(command.op) ||
+           (command.op == Op::kPut && command.takes != Takes::kNothing);
   }
 
   // Whether the records that the write leaves may depend on the old value.
@@ -676,8 +678,10 @@ class StateMachineImpl : public StateMachine {
       old = {};
       if (all_read) keys_.RemoveExpired(&item, command.stamp);
     }
-    const bool is_root = old.type > ValueType::kLargeHash;
-    if (is_root) old = {.existed = true};
+    if (old.type > ValueType::kLargeHash) [[unlikely]] {
+      old.bytes = {};
+      if (command.takes == Takes::kNothing) old.type = ValueType::kBytes;
+    }
     old = command.old.value_or(old);
     const Action action = ActionOf(command);
     const bool tells =
@@ -688,9 +692,8 @@ class StateMachineImpl : public StateMachine {
         !(KV739_PLANTED(C6_stale_compare) && item.version() > *expected)) {
       result->code = ApplyCode::kCompareFailed;
       result->version = item.version();
-      if (is_root) return absl::OkStatus();
-      result->old_value = std::string(item.value());
-      result->type = item.stored().type;
+      result->old_value = std::string(old.bytes);
+      result->type = old.type;
       return JoinOldHash(command, result);
     }
     Mutation mutation =
@@ -704,22 +707,45 @@ class StateMachineImpl : public StateMachine {
       return absl::OkStatus();
     }
     const bool touches = mutation.effect == Mutation::Effect::kTouch;
-    if (tells && !touches && (wants_old_values_ || command.session != 0)) {
+    const bool checks =
+        action == Action::kPut && command.takes != Takes::kNothing;
+    if (tells && !touches &&
+        (wants_old_values_ || command.session != 0 || checks)) {
       result->old_value = RowOf(action).returns_new_value
                               ? mutation.computed
                               : std::string(old.bytes);
       result->type = old.type;
+      if (old.type != ValueType::kBytes || command.takes == Takes::kText) {
+        absl::Status status = JoinOldHash(command, result);
+        if (!status.ok() || (checks && RejectOldValue(command.takes, result)))
+          return status;
+      }
     }
     const Version serial = keys_.TakeVersions(command.stamp);
     result->version = touches ? item.version() : serial;
     keys_.Store(&item, all_read,
                 {action, command.options, command.value, serial, serial},
                 std::move(mutation));
-    return JoinOldHash(command, result);
+    return absl::OkStatus();
   }
 
-  // A write leaves the pages of the hash that it replaces. A hash that exceeds
-  // a value must remain replaceable, so it is returned as an empty one.
+  // False if the caller of a put can take its old value.
+  static bool RejectOldValue(Takes takes, ApplyResult* result) {
+    const std::string& old = result->old_value;
+    if (result->type != ValueType::kBytes && old.empty()) {
+      result->code = ToApplyCode(Code::kWrongType);
+    } else if (takes == Takes::kText &&
+               (old.size() > kMaxTextBytes || old.contains('\0'))) {
+      result->code = ApplyCode::kValueTooLarge;
+    } else {
+      return false;
+    }
+    result->old_value.clear();
+    result->type = ValueType::kBytes;
+    return true;
+  }
+
+  // A hash that exceeds a value becomes an empty one (kv/request/roots.h).
   absl::Status JoinOldHash(const Command& command, ApplyResult* result) {
     if (result->type != ValueType::kLargeHash || !command.joins_hashes)
       return absl::OkStatus();

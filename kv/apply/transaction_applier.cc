@@ -73,6 +73,7 @@ KeyState TransactionApplier::StateOf(absl::string_view key, bool shown) {
   if (shown && joins_hashes_) {
     joining_.Update(JoinInBatch(&keys_, key, &state.value, &joined_));
     state.too_large = state.value.type == ValueType::kLargeHash;
+    state.wrong_type = takes_values_ && IsCollection(state.value.type);
   }
   return state;
 }

@@ -35,6 +35,7 @@ class TransactionApplier {
         entry_(entry),
         stamp_(command.stamp),
         joins_hashes_(command.joins_hashes),
+        takes_values_(command.takes != Takes::kNothing),
         result_(*result) {}
 
   absl::Status Overwrite(Transaction transaction);  // Op::kRestoreKeys
@@ -61,6 +62,7 @@ class TransactionApplier {
   const raft::LogPosition entry_;
   const Version stamp_;
   const bool joins_hashes_;
+  const bool takes_values_;
   ApplyResult& result_;
   bool succeeded_ = false;
   RecordRef unsealed_;  // has the value that StateOf() last returned

@@ -1,6 +1,7 @@
 #include "kv/format/command.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "kv/base/coding.h"
@@ -30,6 +31,10 @@ constexpr uint8_t kFormatWithCaller = 3;
 // kDirectory as in format 1, for Command::stops_old_servers.
 constexpr uint8_t kStoppingFormat = 4;
 constexpr uint8_t kJoinsHashesBit = 0x80;  // added to any of these formats
+constexpr uint8_t kTakesValueBit = 0x40;   // and at most one of these
+constexpr uint8_t kTakesTextBit = 0x20;
+// By Takes.
+constexpr uint8_t kTakesBits[] = {kTakesValueBit, kTakesTextBit, 0};
 constexpr uint8_t kOldValueFlag = 1;
 constexpr uint8_t kCallerIdFlag = 2;
 constexpr uint8_t kRestrictedFlag = 4;
@@ -243,6 +248,7 @@ Request RequestOf(const Command& write) {
   request.session = write.session;
   request.sequence = write.sequence;
   request.floor = write.floor;
+  if (request.action == Action::kPut) request.takes = write.takes;
   return request;
 }
 
@@ -270,7 +276,8 @@ std::string EncodeCommand(const Command& c) {
   std::string out;
   out.reserve(EncodedBytes(c));
   out.push_back(static_cast<char>(CommandFormat(c) |
-                                  (c.joins_hashes ? kJoinsHashesBit : 0)));
+                                  (c.joins_hashes ? kJoinsHashesBit : 0) |
+                                  kTakesBits[std::to_underlying(c.takes)]));
   out.push_back(static_cast<char>(c.op));
   AppendFixed64(&out, c.stamp);
   if (IsTimed(c.op)) {
@@ -306,7 +313,10 @@ absl::Status DecodeCommand(absl::string_view bytes, Command* command) {
   uint8_t format = 0;
   uint8_t op = 0;
   command->joins_hashes = in.Byte(&format) && (format & kJoinsHashesBit) != 0;
-  format &= ~kJoinsHashesBit;
+  command->takes = (format & kTakesValueBit) != 0  ? Takes::kValue
+                   : (format & kTakesTextBit) != 0 ? Takes::kText
+                                                   : Takes::kNothing;
+  format &= ~(kJoinsHashesBit | kTakesBits[std::to_underlying(command->takes)]);
   if (format < kFormat || format > kStoppingFormat) {
     return absl::InvalidArgumentError("command has an unknown format");
   }

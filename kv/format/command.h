@@ -99,6 +99,11 @@ struct Command {
   uint64_t weight = 1;
   // From feature level 14 on: it sees a large hash as one value.
   bool joins_hashes = false;
+  // From feature level 15 on, with `joins_hashes`. A put or a transaction that
+  // would return a collection is rejected, and so is a put whose old value is
+  // not as `takes` says. A delete or a failed condition returns the type.
+  // Takes::kNothing turns all this off.
+  Takes takes = Takes::kNothing;
   // Of kDirectory: a release below feature level 15 stops at this entry. It
   // would otherwise skip a change that it does not know, and diverge.
   bool stops_old_servers = false;

@@ -81,7 +81,7 @@ absl::Status JoinHash(PageReader read, absl::string_view key,
 absl::Status JoinListedHash(const View& view, raft::GroupId group, Slot slot,
                             absl::string_view key, const ScanRequest& request,
                             StoredValue* value, std::string* joined) {
-  if (value->type != ValueType::kLargeHash || request.kinds > KeyKinds::kLong) {
+  if (!IsCollection(value->type) || request.kinds > KeyKinds::kLong) {
     return absl::OkStatus();
   }
   if (request.keys_only) {

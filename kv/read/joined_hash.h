@@ -32,7 +32,7 @@ absl::Status JoinHash(PageReader read, absl::string_view key,
                       StoredValue* value, std::string* joined);
 
 // The same for an entry of a scan or a range. Only an extended request gets the
-// root of a hash that does not fit, and a backup gets every root.
+// root of a collection, and a backup gets every root.
 absl::Status JoinListedHash(const View& view, raft::GroupId group, Slot slot,
                             absl::string_view key, const ScanRequest& request,
                             StoredValue* value, std::string* joined);

@@ -13,10 +13,10 @@ namespace {
 
 // Flags of a request.
 constexpr uint8_t kStaleFlag = 1;
-constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys
+constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys; Takes::kNothing
 constexpr uint8_t kRequesterSessionFlag = 4;
-constexpr uint8_t kNarrowFlag =
-    8;  // a scan of one slot, or a request for one group
+// A scan of one slot, a request for one group, or Takes::kText.
+constexpr uint8_t kNarrowFlag = 8;
 constexpr uint8_t kRestoreFlag = 16;
 constexpr uint8_t kAtLeastFlag = 32;
 constexpr uint8_t kReverseFlag = 64;
@@ -201,9 +201,12 @@ void AppendRequest(const Request& request, const Attempt& attempt,
   out->push_back(static_cast<char>(request.action));
   request.options.AppendTo(out);
   if (request.InView()) AppendVarint(out, request.group.value());
-  const bool without_values = scan != nullptr && scan->keys_only;
+  const bool without_values =
+      scan != nullptr ? scan->keys_only : request.takes == Takes::kNothing;
   const bool extended = request.extension != nullptr;
-  const bool narrow = request.to_group || (scan != nullptr && scan->one_slot);
+  const bool narrow =
+      request.to_group ||
+      (scan != nullptr ? scan->one_slot : request.takes == Takes::kText);
   out->push_back(static_cast<char>(
       (request.stale ? kStaleFlag : 0) | (narrow ? kNarrowFlag : 0) |
       (without_values ? kWithoutValuesFlag : 0) |
@@ -274,6 +277,10 @@ bool ReadRequest(Reader* in, Request* request, Attempt* attempt) {
   if (!ReadPayload(in, request) || !in->Varint(&attempt->session) ||
       !in->Varint(&attempt->sequence) || !in->Varint(&attempt->floor)) {
     return false;
+  }
+  if ((flags & (kWithoutValuesFlag | kNarrowFlag)) != 0) {
+    request->takes =
+        (flags & kNarrowFlag) != 0 ? Takes::kText : Takes::kNothing;
   }
   request->session = attempt->session;
   request->sequence = attempt->sequence;

@@ -9,6 +9,7 @@ Request ScanPageRequest(ScanRequest scan, bool stale) {
   Request request;
   request.action = Action::kScan;
   request.stale = stale;
+  request.extension = Extend();  // so that long keys are listed too
   request.scan = std::make_shared<ScanRequest>(std::move(scan));
   return request;
 }

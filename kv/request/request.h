@@ -89,6 +89,17 @@ struct RequestBody {
   std::string encoded;
 };
 
+// The most that a buffer of the classic calls holds.
+inline constexpr size_t kMaxTextBytes = 2048;
+
+// Which old value the caller of a put can take. If the key has another, the put
+// fails without effect, from feature level 15 on.
+enum class Takes : uint8_t {
+  kValue,    // no collection, except a hash that fits into a value
+  kText,     // also at most kMaxTextBytes, and no NUL
+  kNothing,  // it only learns whether the key existed, so every put succeeds
+};
+
 struct Request : Step {
   bool stale = false;  // a read that any replica may answer
   // Of IsForGroup(): for `group`, not for its key. Of a range: only the keys of
@@ -96,6 +107,7 @@ struct Request : Step {
   bool to_group = false;
   // Of a write: its client tries for an hour to learn an unknown outcome.
   bool needs_outcome = false;
+  Takes takes = Takes::kValue;
   uint32_t wait_ms = 0;  // how long a server may hold a watch request
   // Of a scan or a transaction: the restore that it is part of; 0: none.
   uint64_t restore = 0;

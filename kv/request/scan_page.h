@@ -38,6 +38,8 @@ struct ScanRequest {
   // A range has the keys of [from, to), and uses neither `slot` nor `prefix`.
   std::string to;  // empty: no upper bound
   bool reverse = false;
+  // For the client only: the next position must have at most kMaxKeyBytes.
+  bool short_position = false;
   // The server sets the rest.
   // The first slot behind `slot` that is not the group's.
   uint32_t end_slot = kSlotCount;

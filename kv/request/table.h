@@ -311,7 +311,7 @@ enum class Code : uint8_t {
   kOutOfRange,
   kGone,       // a view, or the events after a watch's cursor
   kOverQuota,  // the key's namespace is full
-  kWrongType,  // append or increment on a hash
+  kWrongType,  // a collection is read or changed as a value
 };
 
 struct CodeRow {
@@ -375,8 +375,9 @@ constexpr CodeRow Describe(Code code) {
       return {"over_quota", 17, Status::kPermissionDenied};
     case Code::kWrongType:  // gRPC has the number of kNotANumber
       return {"wrong_type", 18, Status::kOutOfRange,
-              "the key holds a hash or another collection, which append and "
-              "increment cannot change; replace or delete the key first"};
+              "the key holds a Redis collection, which this call cannot return "
+              "or change as a value; read it with `kv739 get --elements` or "
+              "GET /v1/elements, replace it with set, or delete it"};
   }
   return {};
 }

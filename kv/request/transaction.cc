@@ -217,8 +217,7 @@ std::string Explain(Branch branch, const StepRejection& rejection) {
     case StepRejection::Reason::kResultTooLarge:
       return absl::StrCat(
           step, ": the values in the result exceed the limit of ",
-          kMaxTransactionResultBytes,
-          " bytes; read fewer keys at once, and a larger hash with HSCAN");
+          kMaxTransactionResultBytes, " bytes; read fewer keys at once");
     case StepRejection::Reason::kTooMuchData:
       break;
   }

@@ -175,13 +175,11 @@ void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
       (*object)["expiry"] = absl::StrCat(item.expiry);
     }
   });
-  if (item.type == kv::ValueType::kLargeHash) (*object)["hash"] = true;
   if (HasNamedType(item)) (*object)[type_field] = kv::NameOf(item.type);
 }
 
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,
-                                           const kv::StepResult& result,
-                                           VersionAs form) {
+                                           const kv::StepResult& result) {
   if (!result.found && (step.IsRead() || step.row().needs_existing_key)) {
     return {{"code", "no_such_key"}};
   }
@@ -191,11 +189,7 @@ nlohmann::ordered_json OperationResultJson(const kv::Step& step,
   }
   if (step.IsWrite() && !step.IsSet()) json["existed"] = result.found;
   const std::string digits = absl::StrCat(result.version);
-  if (form == VersionAs::kNumber) {
-    json["version"] = result.version;
-  } else {
-    json["version"] = digits;
-  }
+  json["version"] = digits;
   json["version_string"] = digits;
   if (step.IsRead()) AddAttributes(result, &json);
   return json;

@@ -40,12 +40,9 @@ bool HasNamedType(const kv::Item& item);
 void AddAttributes(const kv::Item& item, nlohmann::ordered_json* object,
                    const char* type_field = "type");
 
-// Batches were released with a number in `version`.
-enum class VersionAs : uint8_t { kNumber, kString };
 // {"code": "ok", ...} or {"code": "no_such_key"}, for a step that ran.
 nlohmann::ordered_json OperationResultJson(const kv::Step& step,
-                                           const kv::StepResult& result,
-                                           VersionAs form);
+                                           const kv::StepResult& result);
 
 }  // namespace kv739
 

@@ -126,8 +126,7 @@ nlohmann::ordered_json TransactionResultJson(
       transaction.branches[result.succeeded ? kv::kThen : kv::kElse];
   nlohmann::ordered_json results = nlohmann::ordered_json::array();
   for (size_t n = 0; n < std::min(steps.size(), result.results.size()); ++n) {
-    results.push_back(
-        OperationResultJson(steps[n], result.results[n], VersionAs::kString));
+    results.push_back(OperationResultJson(steps[n], result.results[n]));
   }
   return {{"succeeded", result.succeeded}, {"results", std::move(results)}};
 }
@@ -138,7 +137,8 @@ nlohmann::ordered_json WatchEventJson(const kv::WatchEvent& event) {
   if (event.kind == Kind::kSynced || event.kind == Kind::kReset) return json;
   const bool exists = event.kind == Kind::kPut || event.kind == Kind::kTouched;
   json["key"] = ValueJson(event.key);
-  if (exists) json["value"] = ValueJson(event.value);
+  if (exists && !kv::IsCollection(event.type))
+    json["value"] = ValueJson(event.value);
   json["version"] = absl::StrCat(event.version);
   AddAttributes(event, &json, "value_type");
   if (event.listed) json["listed"] = true;

@@ -61,7 +61,9 @@ BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
   Version next_version = first_version;
   for (size_t n = 0; n < steps.size(); ++n) {
     const Step& step = steps[n];
-    auto [value, now, too_large] = keys(step.key, !step.IsWrite());
+    auto [value, now, too_large, wrong_type] = keys(step.key, !step.IsWrite());
+    if (wrong_type)
+      return {StepRejection{.position = n, .code = Code::kWrongType}};
     StepResult result{{.version = value.version}, value.exists()};
     // Of the writes that may be repeated, only an increment uses the value.
     if (n > 0 && RepeatsWrite(steps[n - 1], step))

@@ -16,8 +16,9 @@ namespace kv739::kv {
 
 struct KeyState {
   StoredValue value;
-  Millis now = 0;          // the clock of its slot
-  bool too_large = false;  // a hash that the caller cannot get as one value
+  Millis now = 0;           // the clock of its slot
+  bool too_large = false;   // a hash that the caller cannot get as one value
+  bool wrong_type = false;  // any such collection; this takes precedence
 };
 // The bytes of a value are valid only until the next call. `shown`: they are
 // returned or compared, so a large hash may have to be joined.

@@ -88,6 +88,8 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
                                  &joined));
           joined_bytes += joined.size();
         }
+        one.wrong_type =
+            shown && time.joins_hashes && IsCollection(one.value.type);
         return one;
       },
       0);

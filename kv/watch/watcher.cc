@@ -159,6 +159,7 @@ Request Watcher::FeedCall(FeedRequest feed, GroupId group,
   Request request;
   request.action = Action::kWatch;
   request.key = options_.prefix;
+  request.extension = Extend();  // for the events of long keys
   request.SetBody(feed);
   request.to_group = group != kNoGroup;
   request.group = group;

@@ -413,7 +413,8 @@ class BeastConnection final
     }
     if (parser_->done()) return Handle();
     Enter(State::kReceiving, parts_.limits->request_time);
-    if (!absl::EqualsIgnoreCase(request_.Header("expect"), "100-continue")) {
+    if (http_1_0_ ||
+        !absl::EqualsIgnoreCase(request_.Header("expect"), "100-continue")) {
       return Parse();
     }
     // Who has just sent a head takes as much.

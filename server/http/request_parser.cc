@@ -50,6 +50,15 @@ RequestParser::RequestParser(const Limits* limits)
 }
 
 RequestParser::Step RequestParser::Parse(absl::string_view input) {
+  // RFC 9112, section 2.2. These lines count towards the limit of the head.
+  if (!started() && absl::StartsWith(input, "\r") &&
+      consumed_ + 2 < limits_->head_bytes) {
+    if (input.size() == 1) return {.needs_more = true};
+    if (input[1] == '\n') {
+      consumed_ += 2;
+      return {.consumed = 2};
+    }
+  }
   const bool in_body = has_head();
   const bool in_chunks = in_body && parser_.chunked();
   if (in_chunks && input.size() < kLastChunkBytes) return {.needs_more = true};

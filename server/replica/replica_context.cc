@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
+#include "kv/request/roots.h"
 #include "raft/planted.h"
 #include "server/log/slow_log.h"
 #include "server/replica/replica_task.h"
@@ -22,6 +23,9 @@ void Turn::Answer(Operation& operation, kv::Result reply) {
     return std::exchange(operation.sink, nullptr)->Deliver(std::move(reply));
   }
   reply.label = kv::Label::Of(operation);
+  if (kv::MayHaveRoots(reply) && operation.extension == nullptr) [[unlikely]] {
+    kv::HideRoots(reply.label.IsRead(), &reply);
+  }
   if (reply.code == kv::Code::kWrongGroup && reply.map_epoch == 0) {
     reply.map_epoch = map_epoch;
   }

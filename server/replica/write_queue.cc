@@ -6,7 +6,6 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
-#include "kv/request/hash_roots.h"
 #include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
@@ -19,6 +18,8 @@ namespace {
 // More writes than this are worth a message and a log write of their own.
 constexpr size_t kMaxGathered = 256;
 constexpr uint64_t kMaxGatheredBytes = 256 << 10;
+// The feature level of kv::Command::takes.
+constexpr uint32_t kCheckedResultsLevel = 15;
 
 bool PassesPause(const Operation& write) {
   return write.action == kv::Action::kControl &&
@@ -150,12 +151,18 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = replica_.clock->WallMillis();
+  if (!checks_results_) [[unlikely]] {
+    checks_results_ =
+        replica_.maps->Get()->feature_level >= kCheckedResultsLevel;
+  }
   for (const Operation& operation : writes) {
     kv::Command& command =
         commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
     command.joins_hashes = operation.IsOwn() ? operation.joins_hashes
                                              : operation.extension == nullptr &&
                                                    kv::TakesSession(command.op);
+    if (command.joins_hashes && checks_results_)
+      command.takes = operation.takes;
     if (kv::IsTimed(command.op)) [[unlikely]] {
       command.now = now;
       command.weight = operation.weight;

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "kv/request/hash_roots.h"
+#include "kv/request/roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "server/replica/write_queue.h"
@@ -89,7 +89,6 @@ void JoinHashesOfWrite(const kv::StateReader& machine, const raft::Entry& entry,
   if (is_root(*reply)) {
     machine.JoinReturned(write.key, !write.IsConditional() || reply->swapped,
                          reply);
-    kv::HideHashRoots(/*of_read=*/false, reply);
   }
   if (write.action != kv::Action::kTransaction ||
       reply->transaction == nullptr ||
@@ -197,6 +196,8 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
                                    operation.session != 0);
   if (!extended) {
     JoinHashesOfWrite(*replica_.machine, entry, operation, is_retry, &reply);
+  } else if (kv::MayHaveRoots(reply)) {
+    operation.extension = kv::Extend();  // so that it gets them
   }
   reply.group = replica_.group;
   reply.map_epoch = replica_.maps->epoch();

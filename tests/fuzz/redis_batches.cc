@@ -30,7 +30,7 @@ redis::Job FuzzedJob(Input* in) {
   }
   redis::Call call = command.CallWith(std::move(arguments), 0, in->Byte());
   if (in->Bool()) call.attempt = std::make_shared<redis::Attempt>();
-  if (in->Bool()) call.removed = in->Number();
+  call.is_lone = in->Bool();
   return {.calls = {call}, .identity = std::make_shared<redis::Identity>()};
 }
 

@@ -272,8 +272,8 @@ std::string WriteText(const Context& context, const char* done,
   constexpr size_t kShown = 60;
   std::string text = absl::StrCat(done, ", version ", r.version);
   if (!r.value) return text + ", new key";
-  if (r.item.is_hash() && r.value->empty())
-    return text + ", old value is a hash that is too large to return";
+  if (kv::IsCollection(r.item.type))
+    return absl::StrCat(text, ", it was a ", kv::NameOf(r.item.type));
   absl::StrAppend(&text, ", old value of ", Count(r.value->size(), "byte"));
   if (!context.io.err_terminal) return text;
   // Cutting in the middle of a character shows its bytes escaped.
@@ -283,8 +283,11 @@ std::string WriteText(const Context& context, const char* done,
 
 Json WriteJson(const KeyArguments& a, const KeyResult& r, const char* flag) {
   Json json = {{"key", ValueJson(a.key)}, {flag, r.code == 0}};
-  if (r.value) json["old_value"] = ValueJson(*r.value);
-  if (r.item.is_hash() && r.value == "") json["old_value_omitted"] = true;
+  if (kv::IsCollection(r.item.type)) {
+    json["type"] = kv::NameOf(r.item.type);
+  } else if (r.value) {
+    json["old_value"] = ValueJson(*r.value);
+  }
   json["version"] = r.version;
   return json;
 }
@@ -490,7 +493,7 @@ int RunOnKey(Context& context, const KeyVerb& verb, const KeyArguments& a,
           : kv739_client_execute(*client, &request, timeout_ms, &raw);
   // Its elements and its time to live can still be shown.
   if (code < 0 && a.output != "raw" && request.action == KV739_ACTION_GET &&
-      client::LastReason() == kv::Code::kValueTooLarge) {
+      client::LastReason() == kv::Code::kWrongType) {
     kv::Request get{{kv::Action::kGet, a.key}};
     get.extension = kv::Extend();
     kv::Result root;

@@ -43,7 +43,7 @@ from ._library import quick as _quick
 from ._ranges import RangePage
 from ._requests import Operation
 from ._transaction import Compare, TransactionResult
-from ._values import Answer, Event, EventType, Outcomes, Stats
+from ._values import Answer, Collection, Event, EventType, Outcomes, Stats
 from ._watch import AsyncWatch, Watch
 
 # protoc generates the gRPC code as kv739.v1, in another directory of sys.path.
@@ -61,6 +61,7 @@ __all__ = [
     "BatchError",
     "Client",
     "Closed",
+    "Collection",
     "Compare",
     "ConfigError",
     "Denied",

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, List, NamedTuple, Optional, Tuple, Union
 
 from ._errors import CLASSES, Error, NamespaceFull
-from ._values import Outcomes, Stats, to_bytes
+from ._values import Outcomes, Stats, to_bytes, value_or_collection
 
 KEYS_ONLY = 1
 STALE = 2
@@ -138,6 +138,7 @@ declare(quick, "maybe_applied", c_int, c_int)
 declare(quick, "is_retryable", c_int, c_int)
 declare(quick, "result_free", None, c_void_p)
 declare(quick, "result_found", c_int, c_void_p)
+declare(quick, "result_collection", c_char_p, c_void_p)
 declare(quick, "result_value", c_void_p, c_void_p, POINTER(c_size_t))
 declare(quick, "result_version", c_uint64, c_void_p)
 declare(quick, "scan_result_free", None, c_void_p)
@@ -257,6 +258,8 @@ def check(code: int) -> None:
 def value_of(result: Any) -> bytes:
     length = c_size_t()
     value = quick.kv739_result_value(result, byref(length))
+    if length.value == 0:
+        return value_or_collection(b"", quick.kv739_result_collection(result))
     return ctypes.string_at(value, length.value)
 
 

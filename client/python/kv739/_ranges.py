@@ -10,7 +10,7 @@ from ._errors import InvalidArgument
 from ._interruptible import interruptible
 from ._library import declare, milliseconds, quick, waiting
 from ._requests import answer_reader
-from ._values import Answer, Bytes, to_bytes
+from ._values import Answer, Bytes, to_bytes, value_or_collection
 
 Seconds = Optional[float]
 _REVERSE, _DELETE = 4, 8  # KV739_RANGE_*
@@ -22,6 +22,7 @@ declare(waiting, "client_range", c_int, *_range, POINTER(c_void_p))
 declare(quick, "client_range_async", c_int, *_range, lib.Callback, c_void_p)
 _entry_answer = answer_reader("scan_result_", c_void_p, c_size_t)
 declare(quick, "scan_result_next_key", c_void_p, c_void_p, POINTER(c_size_t))
+declare(quick, "scan_result_collection", c_char_p, c_void_p, c_size_t)
 declare(quick, "scan_result_slow", c_int, c_void_p)
 declare(quick, "scan_result_advice", c_char_p, c_void_p)
 declare(quick, "range_job_new", c_int, *_bounds, c_int, c_void_p)
@@ -70,6 +71,7 @@ def page_of(page: Any, answers: bool) -> lib.Page:
     for i in range(quick.kv739_scan_result_count(page)):
         key = ctypes.string_at(quick.kv739_scan_result_key(page, i, out), length.value)
         value = ctypes.string_at(quick.kv739_scan_result_value(page, i, out), length.value)
+        value = value or value_or_collection(value, quick.kv739_scan_result_collection(page, i))
         entries.append((key, _entry_answer(True, value, page, i) if answers else value))
     return lib.Page(entries, quick.kv739_scan_result_more(page) != 0)
 
@@ -103,7 +105,7 @@ class _Walk:
             self.end = page.next_key or b""
         else:
             self.start = page.next_key or b""
-        return [(key, answer.value or b"") for key, answer in page.entries]
+        return [(key, b"" if answer.value is None else answer.value) for key, answer in page.entries]
 
 
 class _Job(c_void_p):

@@ -10,12 +10,32 @@ Bytes = Union[bytes, bytearray, memoryview, str]
 Duration = Union[float, timedelta]
 
 
+class Collection(bytes):
+    """Stands for a Redis collection where a listing, an event or a delete has no value.
+
+    It is empty, and cannot be written.
+    """
+
+    type = ""  # "list", "set", "zset", "stream" or "hash"
+
+    def __repr__(self) -> str:
+        return f"<{self.type}>"
+
+
+def value_or_collection(value: bytes, collection: Optional[bytes]) -> bytes:
+    if collection is None:
+        return value
+    named = Collection()
+    named.type = collection.decode()
+    return named
+
+
 def to_bytes(text: Bytes) -> bytes:
-    if isinstance(text, bytes):
+    if type(text) is bytes:
         return text
     if isinstance(text, str):
         return text.encode()
-    if isinstance(text, (bytearray, memoryview)):
+    if isinstance(text, (bytes, bytearray, memoryview)) and not isinstance(text, Collection):
         return bytes(text)
     raise TypeError(f"keys and values are bytes or str, not {type(text).__name__}")
 
@@ -40,7 +60,7 @@ class Answer(_AnswerFields):
     ttl: Optional[float] = None
     # A number for Compare.expiry(), not a date; 0 if the key does not expire.
     expiry: int = 0
-    # The value is an encoded hash, as the Redis commands store it; empty if it is too large.
+    # The value is an encoded hash, as the Redis commands store it.
     is_hash: bool = False
 
     def __bool__(self) -> bool:

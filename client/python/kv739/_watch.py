@@ -12,7 +12,7 @@ from ._errors import Closed, InvalidArgument
 from ._interruptible import STEP_MS, steps
 from ._library import declare, milliseconds, quick, waiting
 from ._requests import answer_reader
-from ._values import Bytes, Duration, Event, EventType, to_bytes
+from ._values import Bytes, Duration, Event, EventType, to_bytes, value_or_collection
 from ._wakeup import BaseAsyncClient, Done, ReadyCallback, Wakeup, on_ready
 
 _KEY, _LIST, _RELIST, _NOWAIT = 1, 2, 4, 8  # KV739_WATCH_*
@@ -32,6 +32,7 @@ declare(quick, "event_free", None, c_void_p)
 declare(quick, "event_type", c_int, c_void_p)
 declare(quick, "event_listed", c_int, c_void_p)
 declare(quick, "event_key", c_void_p, c_void_p, POINTER(c_size_t))
+declare(quick, "event_collection", c_char_p, c_void_p)
 declare(quick, "event_value", c_void_p, c_void_p, POINTER(c_size_t))
 _event_answer = answer_reader("event_", c_void_p)
 
@@ -56,6 +57,8 @@ class _EventHandle(c_void_p):
         kind = _TYPES[quick.kv739_event_type(self)]
         has_value = kind in (EventType.PUT, EventType.TOUCHED)
         value = self._bytes(quick.kv739_event_value) if has_value else None
+        if value == b"":
+            value = value_or_collection(b"", quick.kv739_event_collection(self))
         item = _event_answer(True, value, self)
         key, listed = self._bytes(quick.kv739_event_key), quick.kv739_event_listed(self) != 0
         return Event(kind, key, value, item.version, listed=listed, **vars(item))

@@ -7,7 +7,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "kv/request/hash_roots.h"
 #include "raft/planted.h"
 #include "server/frontend/grpc/data_call.h"
 #include "server/frontend/grpc/kv_store_codec.h"
@@ -111,7 +110,6 @@ class KeyValueCall final : public DataCall<Request, Response>,
   }
 
   void Deliver(kv::Result reply) override {
-    kv::HideHashRoots(reply.label.IsRead(), &reply);
     this->CountUntilSent(&reply);
     if (reply.ok()) EncodeResponse(&reply, &this->response());
     if (reply.ok()) return this->Succeed();

@@ -176,8 +176,6 @@ void EncodeEntries(kv::ScanPage* page, Response* out) {
     v1::ScanResponse::Entry* to = out->add_entries();
     to->set_key(std::move(entry.key));
     EncodeItem(&entry, to);
-    if (kv::IsCollection(entry.type))
-      to->set_collection(kv::NameOf(entry.type));
   }
   out->set_more(page->more);
 }
@@ -277,6 +275,7 @@ absl::Status DecodeRequest(v1::ScanRequest* in, kv::Request* out) {
   out->scan->max_keys = in->max_keys();
   out->scan->max_bytes = in->max_bytes();
   out->scan->keys_only = in->keys_only();
+  if (in->long_keys()) out->extension = kv::Extend();
   return absl::OkStatus();
 }
 
@@ -403,6 +402,7 @@ void EncodeResponse(kv::Result* in, v1::WriteResponse* out) {
   out->set_version(in->version);
   out->set_swapped(in->swapped);
   out->set_hash(in->is_hash());
+  if (kv::IsCollection(in->type)) out->set_collection(kv::NameOf(in->type));
 }
 void EncodeResponse(kv::Result* in, v1::OpenSessionResponse* out) {
   out->set_session(in->session);

@@ -3,7 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "kv/request/hash_roots.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/request/operation_intake.h"
 #include "server/rpc/grpc_status.h"
@@ -131,7 +130,6 @@ void OperationStream::TakeOperations() {
 }
 
 void OperationStream::Deliver(kv::Result reply) {
-  kv::HideHashRoots(reply.label.IsRead(), &reply);
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);
 }

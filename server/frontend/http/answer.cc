@@ -80,7 +80,7 @@ http::Response JsonAnswer(const Json& json, int status) {
 }
 
 void AddVersion(uint64_t version, Json* object) {
-  (*object)["version"] = version;
+  (*object)["version"] = absl::StrCat(version);
   (*object)["version_string"] = absl::StrCat(version);
 }
 

@@ -54,7 +54,7 @@ Json SchemaOf(const Parameter& parameter) {
       return {{"type", "integer"}, {"format", "int64"}};
     case kValueType:
       return {{"type", "string"},
-              {"enum", Json::array({"hash", "collection"})}};
+              {"enum", Json::array({"hash", "list", "set", "zset", "stream"})}};
   }
   return {{"type", "string"}};
 }

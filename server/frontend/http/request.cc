@@ -192,7 +192,7 @@ absl::Status ParseCursor(absl::string_view word, kv::ScanRequest* position) {
   std::optional<std::string> from = KeyFromHex(halves.second);
   if (!ParseDigits(halves.first, &slot) || slot >= kv::kSlotCount ||
       !absl::StrContains(word, '-') || !from ||
-      from->size() > kv::kMaxKeyBytes) {
+      from->size() > kv::kMaxLongKeyBytes) {
     return Wrong(
         "invalid cursor; use the cursor that the previous page returned");
   }

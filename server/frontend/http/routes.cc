@@ -219,14 +219,16 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
                         "the key expires"},
                        kAtLeastHeader,
                        {"KV739-Type",
-                        "Only if the value is an encoded hash, or the root of "
-                        "a collection (see /v1/elements)",
+                        "Only if the value is an encoded hash; for HEAD, the "
+                        "type of any "
+                        "collection (see /v1/elements)",
                         Type::kValueType}}},
                      {304,
                       "The key's version matches If-None-Match",
                       nullptr,
                       {kAtLeastHeader}},
                      {404, kKeyIsMissing, nullptr, {kAtLeastHeader}},
+                     {409, "The key holds a collection that is no value"},
                      {410, kViewIsGone},
                      {412, "The key's version does not match If-Match"},
                      {501, kServersTooOld}}},
@@ -246,6 +248,9 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
            {{200, kOldValue, "Binary", {{"ETag"}, kAtLeastHeader}},
             {201, "Success; the key did not exist", nullptr, {kAtLeastHeader}},
             {204, "Success; the key existed", nullptr, {kAtLeastHeader}},
+            {409,
+             "With old, the key holds a collection that is no value; nothing "
+             "was written"},
             {413, kValueIsTooLong},
             {501, kServersTooOld},
             {507, kNamespaceIsFull}}},
@@ -256,7 +261,13 @@ std::vector<Route> SingleKeyRoutes(Services* s) {
        .summary = "Delete a key",
        .parameters = {kKeyInPath, kOld, kIfMatch, kIfNoneMatch},
        .responses = {{200, kOldValue, "Binary", {kAtLeastHeader}},
-                     {204, "Success", nullptr, {kAtLeastHeader}},
+                     {204,
+                      "Success",
+                      nullptr,
+                      {kAtLeastHeader,
+                       {"KV739-Type",
+                        "With old, the type of a collection that is no value",
+                        Type::kValueType}}},
                      {404, kKeyIsMissing, nullptr, {kAtLeastHeader}}}},
   };
 }
@@ -367,8 +378,6 @@ std::vector<Route> ListingRoutes(Services* s) {
              "Maximum number of folders and keys together, 1 to 1000; default "
              "100",
              Type::kCount, kLargestPage},
-            {"long_keys", "Also list Redis keys of more than 256 bytes",
-             Type::kFlag},
             kCursor},
        .responses = {{200,
                       "One page of folders and keys; names include the prefix",

@@ -29,7 +29,7 @@ struct MultiState {
   }
   void Unwatch() {
     watched.clear();
-    watch_failed = false;
+    watch_failed = saw_change = false;
   }
   // EXEC will fail, so the commands need not be kept.
   void Reject() {
@@ -45,6 +45,9 @@ struct MultiState {
   size_t bytes = 0;
   std::vector<WatchedKey> watched;
   bool watch_failed = false;  // EXEC would lack a condition
+  // A command has found a watched key changed. The key may change back: a
+  // missing one has no version, and a new time to live keeps the version.
+  bool saw_change = false;
 };
 
 }  // namespace kv739::redis

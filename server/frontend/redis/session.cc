@@ -96,6 +96,10 @@ bool Session::Prepare(Pending& next) {
   if (command->Has(Command::kScript | Command::kScriptBySha)) {
     return FindScript(next);
   }
+  // The commands before it may find a watched key changed.
+  if (!multi_.watched.empty() && absl::string_view(command->name) == "exec") {
+    return jobs_.empty();
+  }
   // All others run alone, so that they see the effects of the earlier ones.
   const bool joins_batch =
       (command->on_keys != nullptr &&
@@ -281,21 +285,10 @@ Call Session::CallOf(Pending next) {
 
 void Session::RunOnKeys(Pending next) {
   started_bytes_ += next.bytes;
-  const size_t keys = next.arguments.size() - 1;
-  const bool splits = next.command->Has(Command::kSplittable) &&
-                      keys > kv::kMaxTransactionSteps &&
-                      (keys > kMaxKeysOfEntry ||
-                       4 * (next.bytes + 16 * keys) > kv::kMaxExtendedBytes);
   Job job;
   job.calls.push_back(CallOf(std::move(next)));
-  job.calls[0].removed = 0;
-  if (!splits) return AddJob(std::move(job));
-  job.kind = Job::Kind::kPart;
-  for (Arguments& part : SplitKeys(std::exchange(job.calls[0].arguments, {}))) {
-    AddJob(job);
-    jobs_.back().calls[0].arguments = std::move(part);
-  }
-  jobs_.back().kind = Job::Kind::kLastPart;
+  job.calls[0].is_lone = true;
+  AddJob(std::move(job));
 }
 
 std::string Session::RunLocally(const Command& command,
@@ -349,11 +342,21 @@ void Session::AnswerStatus(absl::string_view status) {
 void Session::AddJob(Job job) {
   job.protocol = client_.protocol;
   job.identity = client_.identity;
+  if (!multi_.watched.empty() && !job.calls.empty()) {
+    job.watched = WatchedKeysOf(job.calls[0]);
+  }
   jobs_.push_back(std::move(job));
 }
 
 void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
   --submitted_;
+  if (!job.watched.empty() && job.kind == Job::Kind::kCommand &&
+      reply[0] == '*') {
+    // The connection may have stopped watching since it sent the command.
+    multi_.saw_change |=
+        !multi_.watched.empty() && absl::StartsWith(reply, Job::kSawChanged);
+    reply.erase(0, Job::kSawChanged.size());
+  }
   if (blocking_) {
     std::optional<std::string> last = OnAttempt(std::move(reply), gave_up);
     if (!last) return;
@@ -371,19 +374,8 @@ void Session::OnReply(const Job& job, std::string reply, bool gave_up) {
     }
     before_exec_.reset();
   }
-  if (job.kind == Job::Kind::kPart || job.kind == Job::Kind::kLastPart) {
-    const size_t limit = services_->options.max_command_bytes;
-    parts_.Add(reply, job.calls[0].may_write, limit);
-    if (job.kind == Job::Kind::kPart) return;
-    const bool is_reported = parts_.failed();
-    reply = parts_.Take(limit);
-    if (!is_reported) ReportLimit(reply);
-  } else if (reply[0] == '-' && job.kind == Job::Kind::kExec) {
+  if (reply[0] == '-' && job.kind == Job::Kind::kExec) {
     reply = FailedExec(job.calls.size(), std::move(reply));
-  } else if (reply[0] == '-' && !job.calls.empty() &&
-             job.calls[0].removed > 0) {
-    reply = absl::StrCat("-UNKNOWN the removal stopped after at least ",
-                         *job.calls[0].removed, " elements: ", reply.substr(1));
   }
   output_->Add(std::move(reply));
 }

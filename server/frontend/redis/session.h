@@ -16,7 +16,6 @@
 #include <vector>
 
 #include "kv/request/unknown_write.h"
-#include "server/frontend/redis/command_parts.h"
 #include "server/frontend/redis/multi_state.h"
 #include "server/redis/commands/command.h"
 #include "server/redis/commands/script_store.h"
@@ -143,6 +142,7 @@ class Session final : public LocalOwner,
   void Queue(Pending next);
   void Exec(bool doomed);
   void Watch(const Arguments& arguments);
+  std::vector<WatchedKey> WatchedKeysOf(const Call& call) const;
   void FailWatch(absl::string_view error);
   std::string FailedExec(size_t commands, std::string error) const;
 
@@ -187,7 +187,6 @@ class Session final : public LocalOwner,
   // Set while an EXEC runs that changes them: the database and the client's
   // name if it does not commit.
   std::optional<std::pair<Database, std::string>> before_exec_;
-  PartReplies parts_;
 };
 
 }  // namespace kv739::redis

@@ -10,15 +10,37 @@
 namespace kv739::redis {
 namespace {
 
+// Redis itself publishes on these channels, so a subscriber would wait in vain.
+// A pattern such as __key*__:* has only the start of one.
+std::string CheckIsPublished(absl::string_view start, bool is_open) {
+  constexpr std::pair<const char*, const char*> kMissing[] = {
+      {"__keyspace@", "keyspace notifications"},
+      {"__keyevent@", "keyspace notifications"},
+      {"__redis__:invalidate", "client-side caching"}};
+  for (const auto& [channel, feature] : kMissing) {
+    if (absl::StartsWith(start, channel) ||
+        (is_open && start.size() > 2 && absl::StartsWith(channel, start))) {
+      return absl::StrCat("ERR kv739 does not support ", feature,
+                          ", so this subscription would get no messages; to "
+                          "follow keys, use a kv739 watch");
+    }
+  }
+  return "";
+}
+
 // The error, or empty.
 std::string CheckSubscription(const Backend& backend, const Identity& identity,
                               const std::string& name, TopicKind kind) {
   if (name.size() > kMaxChannelBytes) return ChannelTooLong(name);
-  if (kind != kPattern) return CheckPermission(backend, identity, name, false);
-  const absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
-  return pattern.ok() ? CheckPermission(backend, identity,
-                                        pattern->fixed_prefix(), false)
-                      : std::string(pattern.status().message());
+  std::string start = name;
+  if (kind == kPattern) {
+    const absl::StatusOr<Pattern> pattern = Pattern::Parse(name);
+    if (!pattern.ok()) return std::string(pattern.status().message());
+    start = pattern->fixed_prefix();
+  }
+  const std::string error = CheckIsPublished(start, start != name);
+  return error.empty() ? CheckPermission(backend, identity, start, false)
+                       : error;
 }
 
 // A sentinel's subscribers need no credentials, so they get little memory.

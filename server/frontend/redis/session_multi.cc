@@ -68,6 +68,11 @@ void Session::Exec(bool doomed) {
     return Answer(EncodeError(
         "EXECABORT Transaction discarded because of previous errors."));
   }
+  if (multi.saw_change) {
+    Reply reply(client_.protocol);
+    reply.NullArray();
+    return Answer(reply.Take());
+  }
   std::pair before(client_.database, client_.name);
   Job job{.kind = Job::Kind::kExec, .watched = std::move(multi.watched)};
   size_t local_bytes = 0;
@@ -97,6 +102,24 @@ std::string Session::FailedExec(size_t commands, std::string error) const {
   reply.Array(commands);
   for (size_t n = 0; n < commands; ++n) reply.Encoded(error);
   return reply.Take();
+}
+
+// Those that it may read. A script may read any key.
+std::vector<WatchedKey> Session::WatchedKeysOf(const Call& call) const {
+  // A leader below this feature level would take the command for an EXEC.
+  constexpr uint32_t kLevel = 15;
+  const EngineOptions& options = services_->options;
+  if (options.map && options.map()->feature_level < kLevel) return {};
+  if (call.script != nullptr) return multi_.watched;
+  absl::flat_hash_set<std::string> named;
+  for (size_t n = 1; n < call.arguments.size(); ++n) {
+    named.insert(StoredKeyIfValid(options, call.database, call.arguments[n]));
+  }
+  std::vector<WatchedKey> keys;
+  for (const WatchedKey& watched : multi_.watched) {
+    if (named.contains(watched.key)) keys.push_back(watched);
+  }
+  return keys;
 }
 
 void Session::FailWatch(absl::string_view error) {

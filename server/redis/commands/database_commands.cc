@@ -84,27 +84,32 @@ class KeysCall : public DatabaseWalk {
 
 class SizeCall : public DatabaseWalk {
  public:
-  SizeCall(ClusterContext context, Database database)
+  // Above `exact_keys`, it extrapolates from the slots that it has seen.
+  SizeCall(ClusterContext context, Database database, uint64_t exact_keys)
       : DatabaseWalk(std::move(context), KeyScope::Of(database)),
-        database_(database) {}
+        database_(database),
+        exact_keys_(exact_keys) {}
 
   void Run() {
     if (CheckAccess(/*writes=*/false)) Start();
   }
 
  private:
-  static constexpr uint64_t kExactKeys = 100'000;
   static constexpr uint32_t kMinSampleSlots = 4;
 
   bool Visit(Entries entries) override {
+    if (IsClientGone()) {
+      Fail(kv::Failure(kv::Code::kClosed, "client is gone"));
+      return false;
+    }
     total_ += entries.size();
     expiring_ += std::ranges::count_if(
         entries, [](const auto& one) { return one.expiry != 0; });
     in_slot_ += entries.size();
-    if (in_slot_ > kExactKeys) SkipRestOfSlot();
+    if (in_slot_ > exact_keys_) SkipRestOfSlot();
     if (inside_slot()) return true;
     largest_ = std::max(largest_, std::exchange(in_slot_, 0));
-    if (!at_end() && (total_ <= kExactKeys || slot() < kMinSampleSlots)) {
+    if (!at_end() && (total_ <= exact_keys_ || slot() < kMinSampleSlots)) {
       return true;
     }
     // A slot that a hash tag has filled says nothing about the others.
@@ -120,6 +125,7 @@ class SizeCall : public DatabaseWalk {
   }
 
   const Database database_;
+  const uint64_t exact_keys_;
   uint64_t total_ = 0;
   uint64_t expiring_ = 0;
   uint64_t in_slot_ = 0;
@@ -251,7 +257,7 @@ void KeysCommand(ClusterContext context) {
 
 void DbSizeCommand(ClusterContext context) {
   const Database database = context.client->database;
-  std::make_shared<SizeCall>(std::move(context), database)->Run();
+  std::make_shared<SizeCall>(std::move(context), database, UINT64_MAX)->Run();
 }
 
 // In Redis too, the keys are gone when ASYNC returns.
@@ -282,14 +288,13 @@ void CountAllDatabases(Services* services,
   if (first == kDatabases) return;
   const auto client = std::make_shared<ClientState>(
       ClientState{.identity = std::move(identity), .database = first});
-  DbSizeCommand({{},
-                 client.get(),
-                 services,
-                 [services, client](const std::string& reply) {
-                   if (reply[0] == '-') return;
-                   CountAllDatabases(services, client->identity,
-                                     client->database + 1);
-                 }});
+  const auto next = [services, client](const std::string& reply) {
+    if (reply[0] == '-') return;
+    CountAllDatabases(services, client->identity, client->database + 1);
+  };
+  std::make_shared<SizeCall>(ClusterContext{{}, client.get(), services, next},
+                             first, /*exact_keys=*/100'000)
+      ->Run();
 }
 
 absl::Span<const Command> DatabaseCommands() {

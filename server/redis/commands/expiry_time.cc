@@ -1,7 +1,5 @@
 #include "server/redis/commands/expiry_time.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_cat.h"
 
 namespace kv739::redis {
@@ -20,7 +18,13 @@ std::optional<kv::Millis> ReadExpiryTime(const KeyContext& context, size_t n,
                                        context.name(), "' command"));
     return std::nullopt;
   }
-  return date <= now ? 0 : std::min<kv::Millis>(date - now, kv::kMaxTtl);
+  if (date > now + int64_t{kv::kMaxTtl}) {
+    context.reply().Error(
+        absl::StrCat("ERR invalid expire time in '", context.name(),
+                     "' command; the limit is 10 years from now"));
+    return std::nullopt;
+  }
+  return date <= now ? 0 : date - now;
 }
 
 void ExpireKey(Workspace& keys, absl::string_view key, kv::Millis ttl_ms) {

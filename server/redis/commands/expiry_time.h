@@ -22,8 +22,8 @@ inline constexpr TimeFormat kMilliseconds = {1, false};
 inline constexpr TimeFormat kDateInSeconds = {1000, true};
 inline constexpr TimeFormat kDateInMilliseconds = {1, true};
 
-// The time to live that argument `n` gives, at most kv::kMaxTtl; 0 if the time
-// has passed. None after replying with an error.
+// The time to live that argument `n` gives; 0 if the time has passed. None
+// after replying with an error, as for one above kv::kMaxTtl.
 std::optional<kv::Millis> ReadExpiryTime(const KeyContext& context, size_t n,
                                          TimeFormat format,
                                          bool must_be_positive);

@@ -27,6 +27,7 @@ struct EncodedCall {
   Database database = 0;
   uint64_t seed = 0;
   std::string script;  // a SHA-1
+  // Of a server of 0.6.0, which removes many elements in parts.
   std::optional<uint64_t> removed;
   std::optional<uint64_t> receivers;
   std::optional<EncodedAttempt> attempt;
@@ -69,7 +70,6 @@ EncodedCall EncodeCall(const Call& call, const EngineOptions& options) {
   EncodedCall encoded{.arguments = call.arguments,
                       .database = call.database,
                       .seed = call.seed,
-                      .removed = call.removed,
                       .receivers = call.receivers};
   if (call.script != nullptr) {
     encoded.script = call.script->sha;
@@ -102,10 +102,11 @@ std::optional<Call> DecodeCall(EncodedCall encoded,
                                const ScriptsBySha& scripts) {
   if (encoded.arguments.empty()) return Call{.reply = std::move(encoded.reply)};
   const Command* const command = CommandFor(encoded.arguments);
-  if (command == nullptr || encoded.database >= kDatabases) return std::nullopt;
+  if (command == nullptr || encoded.database >= kDatabases ||
+      encoded.removed > 0)
+    return std::nullopt;
   Call call = command->CallWith(std::move(encoded.arguments), encoded.database,
                                 encoded.seed);
-  call.removed = encoded.removed;
   call.receivers = encoded.receivers;
   if (command->Has(Command::kScript | Command::kScriptBySha)) {
     const auto script = scripts.find(encoded.script);
@@ -197,6 +198,7 @@ std::vector<Job> ReadJobs(
     for (EncodedCall& one : encoded.calls) {
       std::optional<Call> call = DecodeCall(std::move(one), scripts);
       if (!call) return {};
+      call->is_lone = !encoded.is_exec;
       job.calls.push_back(*std::move(call));
     }
   }
@@ -214,10 +216,6 @@ JobEffects JobEffects::Of(absl::Span<const Job> jobs, const Pass& pass,
   if (!ends) return effects;
   effects.unknown_command = pass.unknown_command;
   effects.lookups = pass.lookups;
-  if (pass.rest) {
-    effects.rest = pass.rest->arguments;
-    effects.removed = pass.rest->removed.value_or(0);
-  }
   return effects;
 }
 
@@ -233,15 +231,6 @@ bool JobEffects::MoveTo(absl::Span<const Job> jobs, Pass* pass) {
   }
   pass->unknown_command = Excerpt(unknown_command);
   pass->lookups = lookups;
-  pass->rest.reset();
-  if (rest.empty()) return true;
-  if (jobs.empty() || jobs.back().calls.size() != 1 ||
-      !MayReplace(jobs.back().calls[0], rest)) {
-    return false;
-  }
-  Call& call = pass->rest.emplace(jobs.back().calls[0]);
-  call.arguments = std::move(rest);
-  call.removed = removed;
   return true;
 }
 

@@ -35,12 +35,12 @@ struct JobEffects {
   bool MoveTo(absl::Span<const Job> jobs, Pass* pass);
 
   std::map<uint64_t, AttemptOutcome> attempts;  // by job
-  Arguments rest;                               // of Pass::rest, or empty
-  uint64_t removed = 0;
+  Arguments unused;  // servers of 0.6.0 expect these two fields
+  uint64_t unused_count = 0;
   std::string unknown_command;
   Lookups lookups;
   static auto Fields(auto& self) {
-    return std::tie(self.attempts, self.rest, self.removed,
+    return std::tie(self.attempts, self.unused, self.unused_count,
                     self.unknown_command, self.lookups);
   }
 };

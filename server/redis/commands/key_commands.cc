@@ -207,12 +207,10 @@ void RunTime(KeyContext& c) {
 absl::Span<const Command> KeyCommands() {
   using enum Command::Flag;
   static constexpr Command kRows[] = {
-      {"del", -2, kWrite | kRemoves | kSplittable | kIgnoresValues, kAllKeys,
-       RunDel},
-      {"unlink", -2, kWrite | kRemoves | kSplittable | kIgnoresValues, kAllKeys,
-       RunDel},
-      {"exists", -2, kRead | kSplittable | kIgnoresValues, kAllKeys, RunExists},
-      {"touch", -2, kRead | kSplittable | kIgnoresValues, kAllKeys, RunExists},
+      {"del", -2, kWrite | kRemoves | kIgnoresValues, kAllKeys, RunDel},
+      {"unlink", -2, kWrite | kRemoves | kIgnoresValues, kAllKeys, RunDel},
+      {"exists", -2, kRead | kIgnoresValues, kAllKeys, RunExists},
+      {"touch", -2, kRead | kIgnoresValues, kAllKeys, RunExists},
       {"type", 2, kRead, kOneKey, RunType},
       {"rename", 3, kWrite, {1, 2, 1}, RunRename<false>},
       {"renamenx", 3, kWrite, {1, 2, 1}, RunRename<true>},

@@ -98,21 +98,9 @@ void RunLTrim(KeyContext& c) {
     return c.reply().Ok();
   }
   const uint64_t end = kept.first + kept.count;
-  const uint64_t after = list->size() - end;
-  uint64_t front = c.PartOfRemoval(*list, {.count = kept.first});
-  uint64_t back =
-      c.PartOfRemoval(*list, {.first = end, .count = after, .reverse = true});
-  if (start < 0 && front < kept.first) back = 0;
-  if (start >= 0 && back < after) front = 0;
-  list->Erase(Collection::kMain, list->size() - back, back);
-  list->Erase(Collection::kMain, 0, front);
-  if (front == kept.first && back == after) return c.reply().Ok();
-  if (start >= 0) start -= static_cast<int64_t>(front);
-  stop += stop < 0 ? static_cast<int64_t>(back) : -static_cast<int64_t>(front);
-  c.ContinueRemoval(
-      {c[0], c[1], front == kept.first ? "0" : absl::StrCat(start),
-       back == after ? "-1" : absl::StrCat(stop)},
-      front + back);
+  list->Erase(Collection::kMain, end, list->size() - end);
+  list->Erase(Collection::kMain, 0, kept.first);
+  c.reply().Ok();
 }
 
 // None after replying with an error, and the size if there is no such element.

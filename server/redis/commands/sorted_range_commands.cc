@@ -203,12 +203,10 @@ void RunZRemRange(KeyContext& c) {
   Collection::Span span;
   Collection* const set = OpenSortedRange(c, kBy, false, &span);
   if (set == nullptr) return;
-  const uint64_t all = span.count;
-  if (all == set->size()) {
+  if (span.count == set->size()) {
     c.keys().Delete(c.Key(1));
-    return c.reply().Count(c.removed_before() + all);
+    return c.reply().Count(span.count);
   }
-  span.count = c.PartOfRemoval(*set, {Collection::kByScore, span.first, all});
   std::vector<std::string> members;
   kv::VisitByScore(*set, span, [&members](absl::string_view member, double) {
     members.emplace_back(member);
@@ -216,18 +214,7 @@ void RunZRemRange(KeyContext& c) {
   });
   set->Erase(Collection::kByScore, span.first, span.count);
   for (const std::string& member : members) kv::EraseMember(*set, member);
-  if (span.count == all) return c.reply().Count(c.removed_before() + all);
-  Arguments rest = c.call().arguments;
-  // The set may change meanwhile, so an index keeps the end that it counts
-  // from.
-  int64_t start = 0;
-  int64_t stop = 0;
-  if (kBy == By::kRank && c.ReadInteger(2, &start) && c.ReadInteger(3, &stop)) {
-    const auto removed = static_cast<int64_t>(span.count);
-    if (start < 0) rest[2] = absl::StrCat(start + removed);
-    if (stop >= 0) rest[3] = absl::StrCat(stop - removed);
-  }
-  c.ContinueRemoval(std::move(rest), span.count);
+  c.reply().Count(span.count);
 }
 
 }  // namespace

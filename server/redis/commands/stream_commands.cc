@@ -123,17 +123,6 @@ void EraseOldest(Collection& stream, uint64_t count) {
   CountRemoved(stream, count);
 }
 
-// False if `count` takes several parts: then it has removed the first, and the
-// command will run again.
-bool FitsOnePart(KeyContext& c, Collection& stream, uint64_t count) {
-  if (CanClear(stream, count)) return true;
-  const uint64_t part = c.PartOfRemoval(stream, {.count = count});
-  if (part == count) return true;
-  EraseOldest(stream, part);
-  c.ContinueRemoval(c.call().arguments, part);
-  return false;
-}
-
 void RunXAdd(KeyContext& c) {
   Trim trim;
   if (!trim.Read(c, /*of_add=*/true)) return;
@@ -173,7 +162,6 @@ void RunXAdd(KeyContext& c) {
         "ERR The ID specified in XADD is equal or smaller than the target "
         "stream top item");
   }
-  if (!FitsOnePart(c, *stream, trim.Excess(*stream))) return;
   stream->Insert(Collection::kMain, stream->size(), id.Order(),
                  std::move(entry));
   stream->set_last_id(id.Order());
@@ -187,9 +175,8 @@ void RunXTrim(KeyContext& c) {
   Collection* const stream = c.Open(1, ValueType::kStream);
   if (stream == nullptr) return;
   const uint64_t count = trim.Excess(*stream);
-  if (!FitsOnePart(c, *stream, count)) return;
   EraseOldest(*stream, count);
-  c.reply().Count(c.removed_before() + count);
+  c.reply().Count(count);
 }
 
 void RunXDel(KeyContext& c) {

@@ -254,7 +254,7 @@ absl::Span<const Command> StringCommands() {
       {"getset", 3, kWrite, kOneKey, RunGetSet},
       {"getdel", 2, kWrite | kRemoves, kOneKey, RunGetDel},
       {"getex", -2, kWrite | kRemoves, kOneKey, RunGetEx},
-      {"mget", -2, kRead | kSplittable, kAllKeys, RunMGet},
+      {"mget", -2, kRead, kAllKeys, RunMGet},
       {"mset", -3, kWrite, {1, -1, 2}, RunMSet},
       {"msetnx", -3, kWrite, {1, -1, 2}, RunMSetNx},
       {"append", 3, kWrite, kOneKey, RunAppend},

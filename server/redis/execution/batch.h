@@ -99,7 +99,6 @@ struct Batch {
   uint64_t since_unix_ms = 0;         // of its first reservation
 
   ReadBudget::Reservation memory;
-  size_t part_bytes = 0;  // of the replies to earlier parts of the first job
 };
 using BatchPtr = std::unique_ptr<Batch>;
 

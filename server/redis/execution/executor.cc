@@ -107,7 +107,7 @@ void Executor::TakeStep(BatchPtr batch, Outcome outcome) {
       return Start(std::move(batch));
     case Step::kWaitForMemory: {
       Batch& waiting = *batch;
-      return budget_.Wait(&waiting.memory, waiting.part_bytes, outcome.bytes,
+      return budget_.Wait(&waiting.memory, 0, outcome.bytes,
                           [this, batch = std::move(batch)]() mutable {
                             Start(std::move(batch));
                           });
@@ -137,27 +137,19 @@ void Executor::Place(BatchPtr batch, std::vector<std::string> keys) {
 }
 
 void Executor::Reply(BatchPtr batch, Outcome outcome) {
-  for (size_t n = 0; n < outcome.replies.size(); ++n) {
-    batch->part_bytes =
-        batch->jobs[n].kind != Job::Kind::kPart
-            ? 0
-            : std::min(batch->part_bytes + outcome.replies[n].size(),
-                       services_.options.max_command_bytes);
-  }
   Owners answered;
-  ptrdiff_t ended = 0;
   batch->ForEachAnswers(absl::MakeSpan(outcome.replies), &outcome.pass,
                         [&](const auto& owner, const auto& answers) {
-                          const size_t count = owner->OnAnswers(answers);
-                          if (count > 0) answered.push_back(owner);
-                          ended += static_cast<ptrdiff_t>(count);
+                          owner->OnAnswers(answers);
+                          answered.push_back(owner);
                         });
   services_.lookups.hits += outcome.pass.lookups.hits;
   services_.lookups.misses += outcome.pass.lookups.misses;
   if (!outcome.pass.unknown_command.empty()) {
     services_.count_unknown(outcome.pass.unknown_command);
   }
-  batch->jobs.erase(batch->jobs.begin(), batch->jobs.begin() + ended);
+  batch->jobs.erase(batch->jobs.begin(),
+                    batch->jobs.begin() + std::ssize(outcome.replies));
   batch->conflicts = 0;
   if (!batch->jobs.empty()) deadlines_.OnProgress(batch.get());
   Continue(std::move(batch), std::move(answered));
@@ -181,7 +173,6 @@ void Executor::Fail(BatchPtr batch, const kv::Result& failure) {
     failed.push_back(own[0].owner);
     own[0].owner->OnFailure(own, batch->count - first, failure);
   });
-  batch->part_bytes = 0;
   Continue(std::move(batch), std::move(failed));
 }
 
@@ -215,11 +206,6 @@ void Executor::Continue(BatchPtr batch, Owners answered) {
   if (!jobs.empty()) {
     rest = std::make_unique<Batch>(
         std::move(jobs), batch->halved ? batch->count : 2 * batch->count);
-  }
-  // The replies to earlier parts keep their memory, unless the rest must queue.
-  if (rest != nullptr && batch->part_bytes != 0 && !batch->script_turn) {
-    rest->part_bytes = batch->part_bytes;
-    rest->memory = std::exchange(batch->memory, {});
   }
   scheduler_.Continue(*batch, std::move(rest));
   budget_.Release(&batch->memory);

@@ -35,7 +35,7 @@ class KeyLoader {
   bool NeedsPlace() const { return states_.empty() && batch_.NeedsPlace(); }
   KeyStates& states() { return states_; }
   Reservation* reservation() const { return reservation_.get(); }
-  size_t held_bytes() const { return batch_.part_bytes + bytes_; }
+  size_t held_bytes() const { return bytes_; }
   size_t max_bytes() const;
   bool has_too_much() const { return bytes_ > max_bytes(); }
   bool may_be_large() const { return may_be_large_; }

@@ -49,10 +49,9 @@ void RemoteOwner::AddReceipt(const Answers& answers,
   }
 }
 
-size_t RemoteOwner::OnAnswers(const Answers& answers) {
+void RemoteOwner::OnAnswers(const Answers& answers) {
   Answer(OutcomeOf(answers));
   if (answers.ends_pass) *answers.pass = {};  // the sender counts these
-  return answers.jobs.size();
 }
 
 void RemoteOwner::OnFailure(absl::Span<const Job> /*jobs*/, size_t /*tried*/,

@@ -78,7 +78,7 @@ class RemoteOwner final : public JobOwner {
   void AddReceipt(const Answers& answers,
                   kv::Transaction* commit) const override;
   void OnReceiptRejected() override { Settle(); }
-  size_t OnAnswers(const Answers& answers) override;
+  void OnAnswers(const Answers& answers) override;
   void OnFailure(absl::Span<const Job> jobs, size_t tried,
                  const kv::Result& failure) override;
   bool IsFull() const override { return ended_; }

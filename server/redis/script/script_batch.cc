@@ -89,7 +89,6 @@ class ScriptBatch {
     if (status.ok() && !killed) return std::move(evaluation_);
     if (evaluation_.replies.size() == jobs_.size())
       evaluation_.replies.pop_back();
-    pass_.rest.reset();
     Evaluation failed{.replies = std::move(evaluation_.replies),
                       .abort = EncodeError(killed ? kKilled : status.message()),
                       .killed = killed,

@@ -34,7 +34,6 @@ struct Identity {
 
 // What a key costs a transaction beside its bytes, in memory and in time.
 inline constexpr size_t kBytesPerKey = 256;
-inline constexpr size_t kMaxKeysOfEntry = 16384;
 
 // What ends a job that is too much work. The numbers index RedisCounts.
 enum class Limit : uint8_t { kTime, kMemory, kSize, kLast = kSize };

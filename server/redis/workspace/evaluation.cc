@@ -35,11 +35,17 @@ bool WatchedKeysHold(const Job& job, Workspace& keys) {
 // A replay has no limits: its transaction has already taken effect. Returns
 // false if the job's scripts have run out of time.
 bool RunJob(const Job& job, bool has_limits, Pass* pass, Reply* reply) {
-  if (job.reply || !WatchedKeysHold(job, *pass->keys)) {
-    job.reply ? reply->Encoded(*job.reply) : reply->NullArray();
+  if (job.reply) {
+    reply->Encoded(*job.reply);
     return true;
   }
-  if (job.kind == Job::Kind::kExec) reply->Array(job.calls.size());
+  const bool unchanged = WatchedKeysHold(job, *pass->keys);
+  if (job.kind == Job::Kind::kExec) {
+    unchanged ? reply->Array(job.calls.size()) : reply->NullArray();
+    if (!unchanged) return true;
+  } else if (!job.watched.empty()) {
+    reply->Encoded(unchanged ? Job::kSawUnchanged : Job::kSawChanged);
+  }
   const absl::Duration time = pass->options->work_time();
   const absl::Duration deadline = ScriptClock(*pass) + time;
   bool is_late = false;
@@ -95,7 +101,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
     if (pass->scripts != nullptr) {
       pass->scripts->EndJob(std::exchange(evaluation.replies.back(), {}));
     }
-    if (pass->rest || keys.missing().size() >= kBatchMissingKeys ||
+    if (keys.missing().size() >= kBatchMissingKeys ||
         keys.keys() >= kBatchKeys || reply_bytes >= kBatchReplyBytes ||
         keys.written_bytes() >= kBatchWrittenBytes ||
         keys.busy() >= kBatchTime || ScriptClock(*pass) >= end) {

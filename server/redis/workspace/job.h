@@ -76,7 +76,7 @@ struct Call {
   const Command* command = nullptr;  // its row, if it has one
   // These are set only outside MULTI and scripts.
   std::shared_ptr<Attempt> attempt;
-  std::optional<uint64_t> removed;  // by the earlier parts of a large removal
+  bool is_lone = false;
   // Of a PUBLISH: the subscribers on the server that has received it.
   std::optional<uint64_t> receivers;
 };
@@ -91,15 +91,14 @@ struct WatchedKey {
 };
 
 struct Job {
-  enum class Kind : uint8_t {
-    kCommand,
-    kExec,
-    kPart,  // of a command with more keys than a transaction takes
-    kLastPart,
-  };
+  enum class Kind : uint8_t { kCommand, kExec };
   Kind kind = Kind::kCommand;
   absl::InlinedVector<Call, 1> calls;
+  // An EXEC runs only if these are unchanged. A command runs in any case, and
+  // unless it is aborted, its reply follows one of the two prefixes.
   std::vector<WatchedKey> watched;
+  static constexpr absl::string_view kSawUnchanged = "*2\r\n:0\r\n";
+  static constexpr absl::string_view kSawChanged = "*2\r\n:1\r\n";
   std::optional<std::string> reply;  // if set, it has nothing to run
   Protocol protocol = Protocol::kResp2;
   std::shared_ptr<const Identity> identity;

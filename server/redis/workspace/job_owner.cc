@@ -4,15 +4,10 @@
 
 namespace kv739::redis {
 
-size_t LocalOwner::OnAnswers(const Answers& answers) {
-  size_t ended = answers.jobs.size();
-  if (answers.ends_pass && answers.pass->rest) {
-    answers.jobs[--ended].calls[0] = *std::move(answers.pass->rest);
-  }
-  for (size_t n = 0; n < ended; ++n) {
+void LocalOwner::OnAnswers(const Answers& answers) {
+  for (size_t n = 0; n < answers.jobs.size(); ++n) {
     OnReply(answers.jobs[n], std::move(answers.replies[n]), /*gave_up=*/false);
   }
-  return ended;
 }
 
 void LocalOwner::OnFailure(absl::Span<const Job> jobs, size_t tried,

@@ -37,7 +37,7 @@ class JobOwner {
     absl::Span<Job> jobs;
     absl::Span<std::string> replies;
     Pass* pass = nullptr;
-    bool ends_pass = false;  // so Pass::rest and the counts are this owner's
+    bool ends_pass = false;  // so the counts are this owner's
   };
 
   virtual ~JobOwner() = default;
@@ -47,8 +47,7 @@ class JobOwner {
                           kv::Transaction* /*commit*/) const {}
   // The commit with its receipt has not succeeded.
   virtual void OnReceiptRejected() {}
-  // Returns how many of the jobs have ended. The last may have more to do.
-  virtual size_t OnAnswers(const Answers& answers) = 0;
+  virtual void OnAnswers(const Answers& answers) = 0;
   // Ends all of the owner's jobs. `failure` concerns the first `tried` ones.
   virtual void OnFailure(absl::Span<const Job> jobs, size_t tried,
                          const kv::Result& failure) = 0;
@@ -68,7 +67,7 @@ class LocalOwner : public JobOwner {
   // Precedes the reply to a job whose request has failed with Code::kUnknown.
   virtual void OnUnknown(const kv::Result& /*failure*/) {}
 
-  size_t OnAnswers(const Answers& answers) final;
+  void OnAnswers(const Answers& answers) final;
   void OnFailure(absl::Span<const Job> jobs, size_t tried,
                  const kv::Result& failure) final;
 };

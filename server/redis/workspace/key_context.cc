@@ -79,22 +79,10 @@ kv::Collection* KeyContext::Open(size_t n, kv::ValueType type) {
   return all;
 }
 
-uint64_t KeyContext::PartOfRemoval(kv::Collection& all,
-                                   kv::Collection::Span span) const {
-  return call_.removed ? all.CountErasable(span) : span.count;
-}
-
-void KeyContext::ContinueRemoval(Arguments rest, uint64_t removed) {
-  reply_.Ok();  // is not sent, but each job of a Lua process must have a reply
-  pass_.rest = call_;
-  pass_.rest->arguments = std::move(rest);
-  pass_.rest->removed = removed_before() + removed;
-}
-
 // A pass with a lower limit on its reply must overflow, and then runs again.
 bool KeyContext::HasRoom(size_t reply_bytes) const {
   const size_t written = keys().WrittenWithOpenCollections();
-  const bool is_lone = call_.removed || call_.attempt;
+  const bool is_lone = call_.is_lone || call_.attempt;
   if (!pass_.cuts) return !is_lone || written <= keys().max_written_bytes();
   const EngineOptions& options = *pass_.options;
   const size_t most = std::max(reply_.limit(), options.max_command_bytes);

@@ -30,9 +30,7 @@ struct Pass {
 
   size_t max_reply_bytes = 0;  // of one job, unless the pass is a replay
   bool adds = false;           // see Call
-  // The current job has done one part of a large removal: its next call.
-  std::optional<Call> rest;
-  bool needs_runner = false;  // a script was skipped, so the pass is void
+  bool needs_runner = false;   // a script was skipped, so the pass is void
   // If set, the current job must have no effect: its error.
   std::string abort;
   std::string unknown_command;  // the last that a script has called
@@ -91,11 +89,6 @@ class KeyContext {
   kv::Collection* OpenToAdd(size_t n, kv::ValueType type) {
     return CheckNewKey(n) ? Open(n, type) : nullptr;
   }
-  // How many elements of `span` a removal by range takes now. If that is
-  // fewer, the handler calls ContinueRemoval() instead of replying.
-  uint64_t PartOfRemoval(kv::Collection& all, kv::Collection::Span span) const;
-  void ContinueRemoval(Arguments rest, uint64_t removed);
-  uint64_t removed_before() const { return call_.removed.value_or(0); }
 
   // Whether a resumable command may add one more element, after `reply_bytes`
   // that are not in reply() yet. If the pass cuts, that is sure to fit into the

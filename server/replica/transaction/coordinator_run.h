@@ -6,7 +6,6 @@
 #include <optional>
 #include <vector>
 
-#include "kv/request/hash_roots.h"
 #include "server/replica/transaction/coordinator.h"
 #include "server/replica/transaction/transaction_plan.h"
 

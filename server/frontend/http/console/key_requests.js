@@ -27,8 +27,8 @@ export async function readKey(key, offset) {
   if (isLong(key)) return readPage(key, offset);
   const response = await request(pathOf('kv', key));
   if (response.status === 404) return ABSENT;
-  // The status is 400 for a hash that is too large for a value.
-  if (response.status === 400 || response.headers.has('KV739-Type')) {
+  // The status is 409 for a collection that is no value.
+  if (response.status === 409 || response.headers.has('KV739-Type')) {
     response.body.cancel();
     return readPage(key, offset);
   }

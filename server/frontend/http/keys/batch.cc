@@ -18,6 +18,8 @@ absl::StatusOr<std::vector<kv::Request>> ParseBatch(absl::string_view body) {
   std::vector<kv::Request> items(operations->size());
   for (size_t i = 0; i < items.size(); ++i) {
     const absl::Status status = ParseOperation((*operations)[i], &items[i]);
+    if (items[i].action == kv::Action::kPut)
+      items[i].takes = kv::Takes::kNothing;
     if (status.ok()) continue;
     return absl::InvalidArgumentError(
         absl::StrCat("operation ", i, ": ", status.message()));

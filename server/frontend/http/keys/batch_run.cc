@@ -52,8 +52,7 @@ std::string ResultOf(const kv::Request& item, const kv::Result& result) {
   }
   const bool shows_value = item.IsRead() || item.row().returns_new_value;
   return JsonText(OperationResultJson(
-      item, {result.WithValue(shows_value ? result.value : ""), result.found},
-      VersionAs::kNumber));
+      item, {result.WithValue(shows_value ? result.value : ""), result.found}));
 }
 
 // Threads: any. No lock is held during a call of the client, which may call

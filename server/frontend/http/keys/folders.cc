@@ -35,20 +35,17 @@ constexpr absl::Duration kSizingTime = absl::Seconds(1);
 // One step runs at a time, except for the reads of one round of Measure().
 class FolderScan : public std::enable_shared_from_this<FolderScan> {
  public:
-  FolderScan(KeyClient client, FolderListing listing, bool long_keys,
+  FolderScan(KeyClient client, FolderListing listing,
              std::shared_ptr<http::MemoryBudget> memory, http::Reply reply)
       : client_(std::move(client)),
         listing_(std::move(listing)),
-        extension_(long_keys ? kv::Extend() : nullptr),
         memory_(std::move(memory)),
         reply_(std::move(reply)) {}
 
   void ReadRange(kv::ScanRequest range) {
     range.keys_only = true;
-    kv::Request request = kv::RangeRequest(range);
-    request.extension = extension_;
     client_.Execute(
-        std::move(request),
+        kv::RangeRequest(range),
         [self = shared_from_this(), range](kv::Result& result) {
           self->OnRange(range, result);
         },
@@ -143,7 +140,6 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 
   const KeyClient client_;
   FolderListing listing_;
-  const std::shared_ptr<const kv::Extension> extension_;
   const std::shared_ptr<http::MemoryBudget> memory_;
   http::MemoryBudget::Lease lease_;  // for listing_
   http::Reply reply_;
@@ -169,7 +165,7 @@ void ListFolder(const KeyClient& client, const RouteRequest& request,
       FolderListing(std::string(parameters.Text("prefix")),
                     delimiter == nullptr ? "/" : *delimiter,
                     parameters.Count("limit").value_or(kDefaultPage)),
-      parameters.Flag("long_keys"), request.response_memory, std::move(reply));
+      request.response_memory, std::move(reply));
   scan->ReadRange(*std::move(range));
 }
 

@@ -62,23 +62,11 @@ void WriteIfAllowed(const std::shared_ptr<ConditionalWrite>& write) {
     return WriteFor(0, write);
   }
   kv::Request get = KeyRequest(kv::Action::kGet, write->request.key);
-  get.extension = kv::Extend();  // a hash of any size has a version
+  get.extension = kv::Extend();  // a collection has a version too
   write->client.Execute(std::move(get), [write](kv::Result& result) {
     if (!result.ok()) return write->reply(Failure(result));
     WriteFor(result.version, write);
   });
-}
-
-void WriteIfReadable(const std::shared_ptr<ConditionalWrite>& write) {
-  write->client.Execute(
-      KeyRequest(kv::Action::kGet, write->request.key),
-      [write](kv::Result& old) {
-        if (!old.ok()) return write->reply(Failure(old));
-        if (write->conditions.given()) return WriteIfAllowed(write);
-        write->client.Execute(write->request, [write](kv::Result& result) {
-          write->reply(AnswerWrite(write->respond, result));
-        });
-      });
 }
 
 }  // namespace
@@ -89,16 +77,16 @@ void WriteKey(const KeyClient& client, const http::Request& request,
   if (write.value.size() > kv::kMaxValueBytes) {
     return reply(ValueTooLong(write.value.size()));
   }
-  if (Conditions conditions = ConditionsOf(request);
-      conditions.given() || needs_old) {
-    if (conditions.given() && write.IsConditional()) {
+  if (write.action == kv::Action::kPut && !needs_old)
+    write.takes = kv::Takes::kNothing;
+  if (Conditions conditions = ConditionsOf(request); conditions.given()) {
+    if (write.IsConditional()) {
       return reply(BadRequest(absl::InvalidArgumentError(
           "if_version cannot be combined with If-Match or If-None-Match")));
     }
     if (auto denial = client.Deny(write)) return reply(*std::move(denial));
     write.options.Clear(kv::Option::kBlind);
-    return (needs_old ? WriteIfReadable
-                      : WriteIfAllowed)(std::make_shared<ConditionalWrite>(
+    return WriteIfAllowed(std::make_shared<ConditionalWrite>(
         ConditionalWrite{client, std::move(write), std::move(conditions),
                          std::move(respond), std::move(reply)}));
   }

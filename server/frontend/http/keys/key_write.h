@@ -12,8 +12,8 @@ namespace kv739::http_frontend {
 // Makes the response to a write that was not rejected.
 using WriteResponse = absl::AnyInvocable<http::Response(kv::Result& result)>;
 
-// `write` is not blind if there are conditions. With `needs_old`, it is
-// rejected if the key holds a hash that cannot be returned.
+// `write` is not blind if there are conditions. With `needs_old`, a put is
+// rejected if the key holds a collection that cannot be returned.
 void WriteKey(const KeyClient& client, const http::Request& request,
               kv::Request write, WriteResponse respond, http::Reply reply,
               bool needs_old = false);

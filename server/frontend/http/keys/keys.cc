@@ -32,10 +32,9 @@ absl::Status ReadConsistency(const Parameters& parameters, kv::Request* get) {
 http::Response Bytes(kv::Result* result) {
   http::Response response;
   response.content_type = "application/octet-stream";
-  response.body = std::move(result->value);
+  if (!kv::IsCollection(result->type)) response.body = std::move(result->value);
   if (result->type != kv::ValueType::kBytes) {
-    response.headers.emplace_back("KV739-Type",
-                                  result->is_hash() ? "hash" : "collection");
+    response.headers.emplace_back("KV739-Type", kv::NameOf(result->type));
   }
   return response;
 }
@@ -65,9 +64,9 @@ http::Response AnswerGet(kv::Result* result, const Conditions& conditions) {
 void ReadKey(const KeyClient& client, const kv::Request& get,
              const Conditions& conditions, bool is_head, http::Reply reply) {
   client.Execute(get, [=, done = std::move(reply)](kv::Result& result) mutable {
-    if (is_head && result.code == kv::Code::kValueTooLarge) {
+    if (is_head && result.code == kv::Code::kWrongType) {
       kv::Request root = get;
-      root.extension = kv::Extend();  // a hash of any size has a version
+      root.extension = kv::Extend();  // a collection has a version too
       return ReadKey(client, root, conditions, false, std::move(done));
     }
     http::Response response = AnswerGet(&result, conditions);
@@ -138,9 +137,12 @@ void DeleteKey(const KeyClient& client, const RouteRequest& request,
       client, request, *std::move(deletion),
       [old](kv::Result& result) {
         if (!result.found) return NoSuchKey();
-        return old ? Bytes(&result) : EmptyAnswer(204);
+        if (!old) return EmptyAnswer(204);
+        http::Response response = Bytes(&result);
+        if (kv::IsCollection(result.type)) response.status = 204;
+        return response;
       },
-      std::move(reply), old);
+      std::move(reply));
 }
 
 }  // namespace kv739::http_frontend

@@ -90,7 +90,8 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
 
 Json EntryJson(const kv::ScanPage::Entry& entry, bool keys_only) {
   Json json = {{"key", ValueJson(entry.key)}};
-  if (!keys_only) json["value"] = ValueJson(entry.value);
+  if (!keys_only && !kv::IsCollection(entry.type))
+    json["value"] = ValueJson(entry.value);
   AddVersion(entry.version, &json);
   AddAttributes(entry, &json);
   return json;

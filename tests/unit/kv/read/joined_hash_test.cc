@@ -9,8 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "kv/collection/members.h"
 #include "kv/format/control.h"
-#include "kv/request/hash_roots.h"
 #include "kv/request/hash_value.h"
+#include "kv/request/roots.h"
 #include "tests/unit/kv/apply/state_support.h"
 
 namespace kv739::kv {

@@ -36,7 +36,7 @@ async function scanPage(prefix, earlier) {
 }
 
 async function orderedPage({prefix, flat}, earlier) {
-  const page = await getPage('folders', prefix, earlier, `&long_keys${flat ? '&delimiter=' : ''}`);
+  const page = await getPage('folders', prefix, earlier, flat ? '&delimiter=' : '');
   const all = [...earlier?.items ?? [], ...sorted([...page.folders, ...page.keys])];
   const items = all.slice(-MOST_ITEMS);
   const dropped = (earlier?.dropped ?? 0) + all.length - items.length;
