@@ -49,12 +49,12 @@ class AtLeader(fixture.Case):
         self.assertEqual(client.pipeline(("LPOP", "large"), ("LPOP", "large", 5)),
                          [large[0], large[1:]])
         self.assertEqual(client.call("RPUSH", "long", *range(50_000)), 50_000)
-        # In parts, the first of which shares a batch with the script.
+        # It shares a batch with the script.
         self.assertEqual(client.pipeline(("LTRIM", "long", -2, -1), ("EVAL", script, 0)),
                          [resp.OK, 1])
         self.assertEqual(client.call("LRANGE", "long", 0, -1), [b"49998", b"49999"])
 
-    def test_trims_of_large_elements_or_under_a_long_key_run_in_parts(self):
+    def test_trims_of_large_elements_or_under_a_long_key(self):
         self.start(count=3)
         client = self.connect((self.leader + 1) % 3)
         large = b"x" * 1_010_000

@@ -27,13 +27,7 @@ TEN_YEARS_S = 3650 * 86400
 # The differences that docs/guides/redis.md documents, and that the sequences therefore avoid: the
 # commands, and the start of kv739's last reply, which Redis does not give.
 DOCUMENTED: dict[str, tuple[str, str]] = {
-    "a watched key that is created and deleted again does not stop EXEC":
-        ("WATCH a; SET a 1; DEL a; MULTI; EXEC", "[]"),
-    "nor does an expiry that is set and removed again":
-        ("SET a 1; WATCH a; EXPIRE a 1000; PERSIST a; MULTI; EXEC", "[]"),
-    "a time to live is at most ten years":
-        (f"SET a 1 EX {2 * TEN_YEARS_S}; EXPIRE a {TEN_YEARS_S * 3 // 2} LT; "
-         f"EXPIRE a {TEN_YEARS_S * 5 // 4} GT; EVAL return(redis.call('ttl','a')<3.2e8) 0", "1"),
+    "a time to live is at most ten years": (f"SET a 1 EX {2 * TEN_YEARS_S}", "Error(text=\"ERR"),
     "a key is not empty": ("SET  1", "Error(text='ERR"),
     "a key has at most 4,096 bytes": (f"SET {'k' * 4097} 1", "Error(text='ERR"),
     "a value has at most 1,024,000 bytes": ("SETRANGE a 1024000 x", "Error(text='ERR"),

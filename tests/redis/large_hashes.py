@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""What other clients than Redis get from a hash that is stored as a tree."""
+"""What other clients than Redis get from a hash that is stored as a tree, from other
+collections, and from long keys."""
 
 import ctypes
 import importlib
@@ -140,34 +141,114 @@ class LargeHashes(unittest.TestCase):
         self.redis.call("HDEL", "watch", "new")
         with self.client.watch("watch", cursor=cursor) as watch:
             outdated = next(watch)
-            self.assertEqual((outdated.value, outdated.is_hash), (b"", True))
+            self.assertEqual((outdated.value.type, outdated.is_hash), ("hash", False))
             self.check(next(watch))
 
-    def test_a_hash_that_does_not_fit_never_passes_for_a_value(self) -> None:
-        # It has one byte too many: a header, two fields, and their sizes.
-        self.redis.call("HSET", "huge", "a", b"a" * 512_000, "b", b"b" * (512_000 - 10))
-        get = self.kv739.Operation.get("huge")
-        for read in lambda: self.client.get("huge"), lambda: self.client.transaction(then=[get]):
-            self.assertRaisesRegex(self.kv739.Error, "HSCAN", read)
-        self.assertRaises(urllib.error.HTTPError, urllib.request.urlopen, self.url + "kv/huge")
-        with urllib.request.urlopen(
-                urllib.request.Request(self.url + "kv/huge", method="HEAD")) as response:
-            self.assertIn("ETag", response.headers)
-        for method in "DELETE", "PUT":
-            self.assertRaises(urllib.error.HTTPError, urllib.request.urlopen,
-                              urllib.request.Request(self.url + "kv/huge?old=true", method=method))
-        with self.assertRaisesRegex(self.kv739.Error, "nothing was written"):
-            self.client.transaction(then=[get, self.kv739.Operation.delete("huge")])
-        self.assertEqual(self.cluster.kv739("get", "-o", "raw", "huge", may_fail=True).stdout, "")
-        self.assertEqual(json.loads(self.cluster.kv739("--json", "get", "huge").stdout)["size"], 2)
-        self.cluster.kv739("ttl", "huge")
-        listed = dict(self.client.entries("huge"))[b"huge"]
-        self.assertEqual((listed.value, listed.is_hash), (b"", True))
-        self.redis.call("HSET", "huge", "b", b"b" * (512_000 - 11))
-        self.assertEqual(len(self.client.get("huge")), 1_024_000)
-        self.redis.call("HSET", "huge", "c", "c")
-        deleted = json.loads(self.cluster.kv739("--json", "del", "huge").stdout)
-        self.assertTrue(deleted["existed"] and deleted["old_value_omitted"])
+    def http(self, method: str, route: str, body: Any = None) -> tuple[int, Any, bytes]:
+        request = urllib.request.Request(self.url + route, body and json.dumps(body).encode(),
+                                         method=method)
+        try:
+            response = urllib.request.urlopen(request)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.status, response.headers, response.read()
+
+    def collections(self, prefix: str) -> dict[str, str]:
+        """Stores one of each type that is no value, and returns the types by key."""
+        # The hash has one byte too many: a header, two fields, and their sizes.
+        self.redis.pipeline(("HSET", prefix + "hash", "a", b"a" * 512_000, "b", b"b" * 511_990),
+                            ("RPUSH", prefix + "list", "a"), ("SADD", prefix + "set", "a"),
+                            ("ZADD", prefix + "zset", 1, "a"),
+                            ("XADD", prefix + "stream", "*", "f", "v"))
+        return {prefix + kind: kind for kind in ("hash", "list", "set", "zset", "stream")}
+
+    def test_a_call_that_cannot_return_a_collection_has_no_effect(self) -> None:
+        client, operation = self.client, self.kv739.Operation
+        others = [operation.set(f"other/{n}", "v") for n in range(8)]  # in both groups
+        for key, kind in self.collections("kept/").items():
+            status, headers, _ = self.http("HEAD", "kv/" + key)
+            self.assertEqual((status, headers["KV739-Type"]), (200, kind))
+            version, get = int(headers["ETag"].strip('"')), operation.get(key)
+            for call in (lambda: client.get(key), lambda: client.get(key, stale=True),
+                         lambda: client.put(key, "v"),
+                         lambda: client.compare_and_swap(key, version, "v"),
+                         lambda: client.transaction(then=[get]),
+                         lambda: client.transaction(then=[get, operation.delete(key)]),
+                         *(lambda one=one: client.transaction(then=[one, get]) for one in others)):
+                with self.assertRaisesRegex(self.kv739.Error, "holds a Redis collection") as raised:
+                    call()
+                self.assertFalse(raised.exception.maybe_applied)
+            self.assertEqual(client.compare_and_swap(key, 0, "v").value.type, kind)
+            for method, query in ("GET", ""), ("PUT", "?old=true"):
+                self.assertEqual(self.http(method, "kv/" + key + query)[0], 409)
+            self.assertEqual(self.cluster.kv739("get", "-o", "raw", key, may_fail=True).stdout, "")
+            self.assertEqual(json.loads(self.cluster.kv739("--json", "get", key).stdout)["type"],
+                             kind)
+            self.cluster.kv739("ttl", key)
+            self.assertEqual(self.redis.call("TYPE", key).text, kind)
+        self.assertEqual(client.count_range(prefix="other/"), 0)
+        with client.view() as view:
+            self.assertRaisesRegex(self.kv739.Error, "collection", view.get, "kept/list")
+        self.redis.call("HSET", "kept/hash", "b", b"b" * 511_989)
+        self.assertEqual(len(client.get("kept/hash")), 1_024_000)
+
+    def test_a_write_without_an_old_value_replaces_a_collection(self) -> None:
+        for write in (lambda key: self.client.set(key, "1"),
+                      lambda key: self.http("PUT", "kv/" + key, 1),
+                      lambda key: self.http("POST", "batch", {"operations": [
+                          {"op": "put", "key": key, "value": "1"}]})):
+            keys = self.collections("replaced/")
+            for key in keys:
+                write(key)
+            self.assertEqual(self.redis.call("MGET", *keys), [b"1"] * len(keys))
+            self.redis.call("DEL", *keys)
+
+    def test_deletes_listings_and_events_name_the_type(self) -> None:
+        with self.client.watch(prefix="named/") as watch:
+            kinds = self.collections("named/")
+            events = [(event.key, event.value) for event, _ in zip(watch, kinds)]
+        for pairs in events, self.client.items("named/"), self.client.range(prefix="named/"):
+            self.assertEqual({key.decode(): value.type for key, value in pairs}, kinds)
+        self.assertRaises(TypeError, self.client.set, "copy", events[0][1])
+        for route in "scan", "range":
+            entries = json.loads(self.http("GET", route + "?prefix=named/")[2])["entries"]
+            self.assertEqual({entry["key"]: entry["type"] for entry in entries}, kinds)
+            self.assertFalse(any("value" in entry or "hash" in entry for entry in entries))
+        for delete in (lambda key: self.client.delete(key).value.type,
+                       lambda key: self.http("DELETE", f"kv/{key}?old=true")[1]["KV739-Type"],
+                       lambda key: json.loads(
+                           self.cluster.kv739("--json", "del", key).stdout)["type"]):
+            self.assertEqual({key: delete(key) for key in kinds}, kinds)
+            self.assertEqual(self.redis.call("EXISTS", *kinds), 0)
+            self.collections("named/")
+
+    def test_listings_and_counts_have_the_long_keys_that_a_deletion_removes(self) -> None:
+        keys = sorted(b"long/%d" % n + b"x" * (n % 5 * 1000) for n in range(1500))
+        self.redis.call("MSET", *(word for key in keys for word in (key, 1)))
+        self.assertEqual(sorted(self.client.keys("long/")), keys)
+        self.assertEqual([key for key, _ in self.client.range(prefix="long/")], keys)
+        with self.client.watch(prefix="long/", list=True) as watch:
+            self.assertEqual(sorted(next(watch).key for _ in keys), keys)
+            next(watch)
+            self.redis.call("SET", keys[-1], 2)
+            self.assertEqual(next(watch).key, keys[-1])
+        for route in "scan", "range":
+            page, listed = {"cursor": ""}, []
+            while page["cursor"] is not None:
+                page = json.loads(
+                    self.http("GET", f"{route}?prefix=long/&cursor={page['cursor']}")[2])
+                listed += [entry["key"].encode() for entry in page["entries"]]
+            self.assertEqual(sorted(listed), keys)
+        self.assertEqual(self.client.count_range(prefix="long/"), len(keys))
+        self.assertEqual(self.client.delete_range(prefix="long/"), len(keys))
+
+    def test_a_scan_fails_if_its_cursor_cannot_pass_the_long_keys_of_a_slot(self) -> None:
+        keys = [b"{tag}%d" % n + b"x" * 300 for n in range(1001)]
+        self.redis.call("MSET", *(word for key in keys for word in (key, 1)))
+        self.addCleanup(self.redis.call, "DEL", *keys)
+        with self.assertRaisesRegex(self.kv739.Error, "or a range"):
+            list(self.client.keys("{tag}"))
 
 
 if __name__ == "__main__":

@@ -222,7 +222,7 @@ class StoredCollections(unittest.TestCase):
         self.assertEqual(page.stdout, "8\t8\n9\t9\n")
         self.assertIn("--offset 9", page.stderr)
         self.assertEqual(self.cluster.kv739("get", "--elements", LONG.decode()).stdout, "1\n")
-        self.assertEqual(self.cluster.kv739("scan", "c/").stdout, "c/z\t(a zset)\n")
+        self.assertEqual(self.cluster.kv739("scan", "c/z").stdout, "c/z\t(a zset)\n")
         self.assertEqual(self.cluster.kv739("watch", "c/z", "--list", "--count", "1").stdout,
                          "put\tc/z\t(a zset)\n")
         url = f"http://127.0.0.1:{self.cluster.redis_ports[0] - 1}/v1/"
@@ -230,9 +230,8 @@ class StoredCollections(unittest.TestCase):
             found = json.load(response)
         self.assertEqual((found["type"], found["size"], found["elements"]),
                          ("zset", 500, [["500", "500"]]))
-        for query, count in (("", 1), ("&long_keys", 2)):
-            with urllib.request.urlopen(url + "folders?prefix=c/" + query) as response:
-                self.assertEqual(len(json.load(response)["keys"]), count)
+        with urllib.request.urlopen(url + "folders?prefix=c/") as response:
+            self.assertEqual(len(json.load(response)["keys"]), 2)
         console = self.cluster.call(["node", fixture.ROOT / "tests/integration/console/console.mjs",
                                      url.split("/")[2], "elements"])
         self.assertIn(console.returncode, (0, fixture.SKIPPED), console)

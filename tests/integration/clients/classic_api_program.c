@@ -80,11 +80,14 @@ static void CheckTooLong(const char *config) {
   CHECK(kv739_get("big", value) == -1);
   CHECK(strcmp(value, "") == 0);
   CHECK(kv739_last_error_code() == KV739_E_TOO_SMALL);
-  /* The write was done, and its old value does not fit. */
+  /* Nothing is written, because the old value does not fit. */
   strcpy(old_value, "x");
   CHECK(kv739_put("big", "small", old_value) == -1);
   CHECK(kv739_last_error_code() == KV739_E_TOO_SMALL);
+  CHECK(kv739_maybe_applied(kv739_last_error_code()) == 0);
   CHECK(strcmp(old_value, "") == 0);
+  CHECK(kv739_get("big", value) == -1);
+  CHECK(kv739_put("big", "small", NULL) == 0);
   CHECK(kv739_get("big", value) == 0);
   CHECK(strcmp(value, "small") == 0);
   kv739_close(client);

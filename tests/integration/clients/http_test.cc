@@ -502,9 +502,9 @@ TEST_F(HttpTest, ABatchKeepsTheOrderOnEachKey) {
   }
 }
 
-TEST_F(HttpTest, VersionsAreStringsToo) {
+TEST_F(HttpTest, VersionsAreStrings) {
   const auto version_of = [](Json object) {
-    EXPECT_EQ(object["version_string"], object["version"].dump()) << object;
+    EXPECT_EQ(object["version_string"], object["version"]) << object;
     return object["version_string"];
   };
   const auto batch = [](const Json& operation) -> Json {
@@ -552,7 +552,7 @@ TEST_F(HttpTest, ScansInPages) {
     EXPECT_LE(json["entries"].size(), 10u);
     for (const Json& entry : json["entries"]) {
       ++seen[entry["key"].dump()];
-      EXPECT_GT(entry["version"].get<uint64_t>(), 0u);
+      EXPECT_NE(entry["version"].get<std::string>(), "0");
     }
     ++pages;
     cursor = json["cursor"].is_null() ? "" : json["cursor"].get<std::string>();

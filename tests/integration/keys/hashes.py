@@ -69,7 +69,7 @@ class Hashes(single_server.Case):
         for key, kind in (("h/0", "hash"), ("text", None)):
             with urllib.request.urlopen(f"http://localhost:8081/v1/kv/{key}", timeout=60) as got:
                 self.assertEqual((got.read(), got.headers["KV739-Type"]), (HASH.encode(), kind))
-        self.expect("kv739 incr h/0", "the key holds a hash", 1)
+        self.expect("kv739 incr h/0", "the key holds a Redis collection", 1)
         self.assertTrue(json.loads(self.expect("kv739 --json get h/0"))["hash"])
         self.expect("""python3 -c 'import kv739; print(kv739.connect().read("h/0").is_hash)'""",
                     "True")

@@ -98,9 +98,9 @@ TEST_F(ClassicTest, LongerValueOfOthersNeverOverruns) {
   EXPECT_EQ(kv739_last_error_code(), KV739_E_TOO_SMALL);
   EXPECT_STREQ(buffer.text, "");
   EXPECT_TRUE(buffer.Whole());
-  // The write is done although its old value does not fit.
+  // Like a server of 0.6.0, this one writes although the old value does not
+  // fit.
   EXPECT_EQ(kv739_put("k", "short", buffer.text), -1);
-  EXPECT_EQ(kv739_last_error_code(), KV739_E_TOO_SMALL);
   EXPECT_EQ(kv739_maybe_applied(kv739_last_error_code()), 1);
   EXPECT_THAT(kv739_last_error(), HasSubstr("the write was applied"));
   EXPECT_STREQ(buffer.text, "");

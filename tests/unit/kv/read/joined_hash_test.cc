@@ -55,6 +55,7 @@ class JoinedHashTest : public ::testing::TestWithParam<TestEngine::Kind>,
   ApplyResult Apply(const Request& request, bool joins = true) {
     Command command = CommandOf(request, 0);
     command.joins_hashes = joins;
+    if (checks_) command.takes = request.takes;
     return group_.Do(command);
   }
   Result Commit(const Request& request, bool joins = true) {
@@ -64,7 +65,16 @@ class JoinedHashTest : public ::testing::TestWithParam<TestEngine::Kind>,
     return group_.machine().Get(key)->found;
   }
 
+  void StoreList(const std::string& key) {
+    Collection list(this, key, ValueType::kList, /*random=*/1 << 20);
+    list.Insert(Collection::kMain, 0, "", "element");
+    Request put{{Action::kPut, key, list.EncodeRoot()}};
+    put.options.Set(Option::kHash);
+    group_.log().Add(CommandOf(put, 0));
+  }
+
   TestGroup group_{GetParam()};
+  bool checks_ = false;  // as at feature level 15
 
  private:
   const std::string* FindPage(const std::string& /*key*/) override {
@@ -114,6 +124,68 @@ TEST_P(JoinedHashTest, ATransactionThatCannotReturnItsHashesWritesNothing) {
   EXPECT_EQ(deleted.old_value, "");
 }
 
+TEST_P(JoinedHashTest, AWriteThatCannotReturnACollectionHasNoEffect) {
+  checks_ = true;
+  StoreList("list");
+  Store("huge", 1100);
+  for (const std::string key : {"list", "huge"}) {
+    Request put{{Action::kPut, key, "v"}};
+    EXPECT_EQ(RejectionOf(Apply(put).code), Code::kWrongType);
+    EXPECT_EQ(Commit(Take({key})).code, Code::kWrongType);
+    EXPECT_TRUE(IsCollection(group_.machine().Get(key)->type));
+    put.takes = Takes::kNothing;
+    EXPECT_TRUE(Apply(put).existed);
+    EXPECT_EQ(group_.Get(key), "v");
+  }
+}
+
+TEST_P(JoinedHashTest, AFollowerRejectsThePutsThatItsLeaderRejects) {
+  StoreList("list");
+  const std::string longest(kMaxTextBytes, 'v');
+  const std::map<std::string, std::string> old_values = {
+      {"fits", longest}, {"long", longest + "v"}, {"nul", {"a\0", 2}}};
+  for (const auto& [key, value] : old_values)
+    Apply({{Action::kPut, key, value}});
+  for (const char* key : {"list", "fits", "long", "nul"}) {
+    group_.log().Add({.key = key,
+                      .value = "new",
+                      .joins_hashes = true,
+                      .takes = Takes::kText});
+  }
+  // A follower asks for no results.
+  ASSERT_TRUE(
+      group_.machine()
+          .Apply(absl::MakeConstSpan(group_.log().entries()).last(4), nullptr)
+          .ok());
+  EXPECT_EQ(group_.machine().Get("list")->type, ValueType::kList);
+  for (const auto& [key, value] : old_values) {
+    EXPECT_EQ(group_.Get(key), key == "fits" ? "new" : value);
+  }
+}
+
+TEST_P(JoinedHashTest, ADeleteOrAFailedConditionNamesTheTypeAlsoInARetry) {
+  checks_ = true;
+  StoreList("list");
+  Request create{{Action::kPut, "list", "v"}};
+  create.options.Set(Option::kIfVersion, 0);
+  const SessionId session = group_.OpenSession();
+  Sequence sequence = 0;
+  for (Request write : {create, Request{{Action::kDelete, "list"}}}) {
+    write.session = session;
+    write.sequence = ++sequence;
+    for (const bool is_retry : {false, true}) {
+      const ApplyResult result = Apply(write);
+      EXPECT_EQ(result.duplicate, is_retry);
+      EXPECT_EQ(result.code == ApplyCode::kCompareFailed,
+                write.IsConditional());
+      EXPECT_EQ(result.type, ValueType::kList);
+      EXPECT_EQ(result.old_value, "");
+      group_.Restart();
+    }
+  }
+  EXPECT_FALSE(Exists("list"));
+}
+
 TEST_P(JoinedHashTest, ReadsAndWritesCompareTheValueThatAGetReturns) {
   Transaction check;
   for (const std::string key : {"a", "b", "c", "d"}) {
@@ -149,7 +221,7 @@ TEST_P(JoinedHashTest, AnEarlierEntryReturnsTheRootWhichIsAnErrorForItsCaller) {
   Store("h", 5);
   Result result = Commit(Take({"h"}), /*joins=*/false);
   EXPECT_EQ(result.transaction->results[0].type, ValueType::kLargeHash);
-  HideHashRoots(/*of_read=*/false, &result);
+  HideRoots(/*of_read=*/false, &result);
   EXPECT_EQ(result.code, Code::kUnknown);
   EXPECT_NE(result.message.find("was committed"), std::string::npos);
 }

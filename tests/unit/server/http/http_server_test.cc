@@ -399,6 +399,24 @@ TEST_F(HttpServerTest, TakesARequestInPieces) {
   EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\nabc"));
 }
 
+TEST_F(HttpServerTest, IgnoresEmptyLinesBeforeARequest) {
+  Start();
+  Client client = Connected();
+  client.Send("\r\n" + Get("/hello?a") + "\r\n\r");
+  EXPECT_THAT(client.Answer(), EndsWith("hello a"));
+  client.Send("\n" + Get("/hello?b"));
+  EXPECT_THAT(client.Answer(), EndsWith("hello b"));
+}
+
+TEST_F(HttpServerTest, SendsNoContinueInHttp10) {
+  Start();
+  Client client = Connected();
+  client.Send(
+      "POST /echo HTTP/1.0\r\nContent-Length: 3\r\nExpect: "
+      "100-continue\r\n\r\nabc");
+  EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\nabc"));
+}
+
 TEST_F(HttpServerTest, HeadGetsTheHeadAlone) {
   Start();
   Client client = Connected();

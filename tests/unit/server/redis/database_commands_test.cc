@@ -182,7 +182,7 @@ TEST_F(DatabaseCommandsTest, PositionsAreBounded) {
   EXPECT_EQ(positions_.Find(1, ""), "k");
 }
 
-TEST_F(DatabaseCommandsTest, SizeIsExactThenEstimated) {
+TEST_F(DatabaseCommandsTest, SizeIsExactForManyKeys) {
   const auto fill = [this](uint32_t slot, int count) {
     for (int n = 0; n < count; ++n) {
       backend_.keys.try_emplace(backend_.keys.end(),
@@ -192,7 +192,7 @@ TEST_F(DatabaseCommandsTest, SizeIsExactThenEstimated) {
   for (uint32_t slot = 0; slot < 100; ++slot) fill(slot, 1000);
   EXPECT_EQ(Call({"dbsize"}), ":100000\r\n");
   fill(100, 1000);
-  EXPECT_EQ(Call({"dbsize"}), ":4096000\r\n");
+  EXPECT_EQ(Call({"dbsize"}), ":101000\r\n");
 }
 
 TEST_F(DatabaseCommandsTest, FlushNeedsTheSettingAndKeepsWhatIsNotItsOwn) {

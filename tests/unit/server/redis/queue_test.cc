@@ -60,7 +60,6 @@ TEST_F(QueueTest, AReadSeesATreeOfOneInstant) {
 
 class TrimTest : public QueueTest {
  protected:
-  // Each takes several parts to empty.
   void FillSet() {
     std::string add = "ZADD z";
     for (int n = 0; n < 3000; ++n) absl::StrAppend(&add, " ", n, " ", n);
@@ -73,26 +72,9 @@ class TrimTest : public QueueTest {
     Other("DEL q");
     Other(push);
   }
-
-  // Has `change` done to the store after the first part of `trim`.
-  void TrimDuring(const std::string& trim, const std::string& change) {
-    const auto before = backend_.keys;
-    Other(change);
-    const auto after = std::exchange(backend_.keys, before);
-    bool wrote = false;
-    bool changed = false;
-    backend_.intercept = [&](const kv::Request& request) {
-      if (wrote && !std::exchange(changed, true)) backend_.keys = after;
-      wrote = wrote || request.IsWrite();
-      return std::optional<kv::Result>();
-    };
-    Run(*client_, trim);
-    backend_.intercept = nullptr;
-    EXPECT_TRUE(changed);
-  }
 };
 
-TEST_F(TrimTest, IndexesOfEitherSignSurviveTheParts) {
+TEST_F(TrimTest, IndexesMayHaveEitherSign) {
   for (const char* range :
        {"2200 2201", "2200 -2300", "-2301 2201", "-2301 -2300"}) {
     FillList();
@@ -106,18 +88,19 @@ TEST_F(TrimTest, IndexesOfEitherSignSurviveTheParts) {
   }
 }
 
-TEST_F(TrimTest, ALaterPartRemovesOnlyWhatTheCommandAsksFor) {
-  for (const char* trim : {"LTRIM q -1000 -1", "LTRIM q 0 999"}) {
-    FillList();
-    TrimDuring(trim, trim);
-    EXPECT_EQ(Other("LLEN q"), ":1000") << trim;
-  }
-  for (const char* trim :
-       {"ZREMRANGEBYRANK z 0 -1001", "ZREMRANGEBYRANK z 1000 -1"}) {
-    FillSet();
-    TrimDuring(trim, trim);
-    EXPECT_EQ(Other("ZCARD z"), ":1000") << trim;
-  }
+TEST_F(TrimTest, ALargeRemovalIsOneCommit) {
+  FillList();
+  FillSet();
+  int commits = 0;
+  backend_.intercept = [&commits](const kv::Request& request) {
+    commits += request.IsWrite() &&
+               request.reserve() != kv::Extension::Reserve::kPiece;
+    return std::optional<kv::Result>();
+  };
+  EXPECT_EQ(Other("LTRIM q 0 0"), "+OK");
+  EXPECT_EQ(Other("ZREMRANGEBYRANK z 1 -1"), ":2999");
+  EXPECT_EQ(commits, 2);
+  backend_.intercept = nullptr;
 }
 
 // A read that reserves does not confirm the leadership.

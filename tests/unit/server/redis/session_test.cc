@@ -168,6 +168,48 @@ TEST_F(SessionTest, WatchSeesAChangeOfTheExpiryJustBeforeTheCommit) {
   EXPECT_EQ(backend_.keys.size(), 1u);
 }
 
+TEST_F(SessionTest, ExecFailsIfAWatchedKeyWasReadInAnotherState) {
+  for (const char* read : {"GET k", "MGET a k", "EXISTS k", "EVAL GET_k 0"}) {
+    Do("WATCH k");
+    backend_.Put("k", "50");
+    EXPECT_THAT(Do(read), testing::AnyOf("$2 50", "*2 $-1 $2 50", ":1"));
+    backend_.keys.erase("k");
+    EXPECT_EQ(Pipeline({"MULTI", "SET paid 1", "EXEC"}).back(), "*-1") << read;
+  }
+  EXPECT_THAT(Pipeline({"WATCH k", "GET k", "MULTI", "SET k 1", "EXEC"}),
+              ElementsAre("+OK", "$-1", "+OK", "+QUEUED", "*1 +OK"));
+  EXPECT_EQ(
+      Pipeline({"WATCH k", "EXPIRE k 9", "PERSIST k", "MULTI", "EXEC"}).back(),
+      "*-1");
+}
+
+TEST_F(SessionTest, AReadBeforeUnwatchDoesNotAbortALaterExec) {
+  Do("WATCH k");
+  backend_.Put("k", "1");
+  EXPECT_THAT(Pipeline({"GET k", "UNWATCH"}), ElementsAre("$1 1", "+OK"));
+  EXPECT_EQ(Pipeline({"WATCH k", "MULTI", "EXEC"}).back(), "*0");
+}
+
+TEST_F(SessionTest, AnExpiryBeyondTheLimitIsRejected) {
+  Do("SET k 1");
+  for (const char* line : {"SET k 2 EXAT 99999999999", "SETEX k 400000000 2",
+                           "EXPIRE k 400000000", "GETEX k EX 400000000"}) {
+    EXPECT_THAT(Do(line), HasSubstr("the limit is 10 years")) << line;
+  }
+  EXPECT_THAT(Pipeline({"GET k", "TTL k"}), ElementsAre("$1 1", ":-1"));
+}
+
+TEST_F(SessionTest, ASubscriptionToAMissingFeatureIsRejected) {
+  for (const Arguments& words :
+       std::vector<Arguments>{{"SUBSCRIBE", "news", "__keyevent@0__:expired"},
+                              {"PSUBSCRIBE", "__keyspace@0__:traefik*"},
+                              {"PSUBSCRIBE", "__key*__:*"},
+                              {"SUBSCRIBE", "__redis__:invalidate"}}) {
+    connection_->session->Add({words});
+    EXPECT_THAT(Pipeline({}), ElementsAre(HasSubstr("does not support")));
+  }
+}
+
 TEST_F(SessionTest, ExecFailsIfItsWatchHasFailed) {
   FailRequests(kv::Code::kTimeout);
   EXPECT_THAT(Do("WATCH k"), StartsWith("-UNAVAILABLE"));
@@ -352,11 +394,24 @@ TEST_F(SessionTest, APieceWithoutAnAnswerWritesNothing) {
   EXPECT_TRUE(backend_.keys.empty());
 }
 
-TEST_F(SessionTest, ManyKeysGoInParts) {
+TEST_F(SessionTest, ACommandOnManyKeysIsAtomic) {
   EXPECT_THAT(Pipeline({"SET k2400 v", WithKeys("MSET", 1000, " v")}),
               Each("+OK"));
   EXPECT_THAT(Do(WithKeys("MGET", 17000)), StartsWith("*17000 $1 v $1 v"));
   EXPECT_EQ(Do(WithKeys("EXISTS", 17000)), ":1001");
+  // Between any two requests, the first key and the last one change together.
+  backend_.intercept = [this](const kv::Request&) {
+    if (backend_.requests.size() < 30) {
+      const std::string value = absl::StrCat(100 + backend_.requests.size());
+      for (const char* key : {"k0", "k16999"}) backend_.Put(key, value);
+    }
+    return std::optional<kv::Result>();
+  };
+  const std::string values = Do(WithKeys("MGET", 17000));
+  EXPECT_THAT(values,
+              StartsWith("*17000 $3 " + values.substr(values.size() - 3)));
+  backend_.intercept = nullptr;
+  backend_.keys.erase("k16999");
   EXPECT_THAT(Pipeline({WithKeys("DEL", 17000), "PING"}),
               ElementsAre(":1001", "+PONG"));
 }
