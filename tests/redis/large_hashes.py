@@ -207,7 +207,7 @@ class LargeHashes(unittest.TestCase):
     def test_deletes_listings_and_events_name_the_type(self) -> None:
         with self.client.watch(prefix="named/") as watch:
             kinds = self.collections("named/")
-            events = [(event.key, event.value) for event, _ in zip(watch, kinds)]
+            events = [(event.key, event.value) for _, event in zip(kinds, watch)]
         for pairs in events, self.client.items("named/"), self.client.range(prefix="named/"):
             self.assertEqual({key.decode(): value.type for key, value in pairs}, kinds)
         self.assertRaises(TypeError, self.client.set, "copy", events[0][1])

@@ -105,7 +105,7 @@ class _Walk:
             self.end = page.next_key or b""
         else:
             self.start = page.next_key or b""
-        return [(key, b"" if answer.value is None else answer.value) for key, answer in page.entries]
+        return [(key, b"" if one.value is None else one.value) for key, one in page.entries]
 
 
 class _Job(c_void_p):
