@@ -134,7 +134,8 @@ TEST(Command, RefusesWhatEncodeDoesNotMake) {
   std::string bytes = EncodeCommand(Make(Op::kPut));
   for (int format = 0; format < 256; ++format) {
     bytes[0] = static_cast<char>(format);
-    EXPECT_EQ(DecodeCommand(bytes).ok(), format == 1 || format == 0x81)
+    EXPECT_EQ(DecodeCommand(bytes).ok(),
+              (format & 0x1f) == 1 && (format & 0x60) != 0x60)
         << format;
   }
   bytes[0] = 1;
