@@ -466,7 +466,7 @@ const STEPS = {
   'sign-in': signIn, operator, faults, down, outage, look,
 };
 // The steps cause these responses.
-const EXPECTED_ERRORS = /status of (401|403|412|503)|v1\/kv\/.*status of 404|ttl=(soon|60)|kv\/w%2Flarge .*status of 400/;
+const EXPECTED_ERRORS = /status of (401|403|412|503)|v1\/kv\/.*status of (404|409)|ttl=(soon|60)/;
 
 try {
   await open(`${base}/`);
