@@ -464,7 +464,8 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
       "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
       "chunked\r\n\r\nz\r\n";
   for (const absl::string_view bad :
-       {"\r\n\r\n", "GET", "GET /hello HTTP/9.9\r\n\r\n", "GET /hello\r\n\r\n",
+       {"\rx\r\n\r\n", "GET", "GET /hello HTTP/9.9\r\n\r\n",
+        "GET /hello\r\n\r\n",
         "GET /hello HTTP/1.1\r\nHost: x\r\nno colon\r\n\r\n",
         "GET /hello HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n",
         "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nabc",

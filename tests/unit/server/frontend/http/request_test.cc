@@ -114,7 +114,7 @@ TEST(Cursor, ComesBackAsItWas) {
   for (const std::string& word :
        {std::string("x"), std::string("4096-"), std::string("1"),
         std::string("1-a"), std::string("1-zz"), std::string("-"),
-        "1-" + std::string(514, 'a')}) {
+        "1-" + std::string(2 * kv::kMaxLongKeyBytes + 2, 'a')}) {
     EXPECT_FALSE(ParseCursor(word, &parsed).ok()) << word;
   }
 }
