@@ -77,6 +77,24 @@ func TestActionsOnOneKey(t *testing.T) {
 	}
 }
 
+func TestACollectionIsNoValue(t *testing.T) {
+	t.Parallel()
+	long := "collection/" + strings.Repeat("k", 300)
+	load := shared.command("import", "-")
+	load.Stdin = strings.NewReader(`{"key": "collection/a", "type": "list", "elements": [["x"]]}
+{"key": "` + long + `", "long_key": true, "type": "list", "elements": [["x"]]}`)
+	outputOf(load)
+	client, ctx, key := open(t, servers), patient(t), "collection/a"
+	wantError(t, errOf(client.Get(ctx, key)), kv739.ErrRefused)
+	wantError(t, errOf(client.Put(ctx, key, nil)), kv739.ErrRefused)
+	listed := ""
+	for entry, err := range client.Range(ctx, kv739.Range{Prefix: "collection/", PageSize: 1}) {
+		listed += must(entry, err).Key + entry.Collection + string(entry.Value)
+	}
+	wantEqual(t, listed, key+"list"+long+"list")
+	wantEqual(t, must(client.Delete(ctx, key)).Collection, "list")
+}
+
 func TestUpdate(t *testing.T) {
 	t.Parallel()
 	client, ctx, keys := open(t, servers), patient(t), []string{"update", "update"}

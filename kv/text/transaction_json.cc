@@ -137,8 +137,7 @@ nlohmann::ordered_json WatchEventJson(const kv::WatchEvent& event) {
   if (event.kind == Kind::kSynced || event.kind == Kind::kReset) return json;
   const bool exists = event.kind == Kind::kPut || event.kind == Kind::kTouched;
   json["key"] = ValueJson(event.key);
-  if (exists && !kv::IsCollection(event.type))
-    json["value"] = ValueJson(event.value);
+  if (exists) json["value"] = ValueJson(event.value);
   json["version"] = absl::StrCat(event.version);
   AddAttributes(event, &json, "value_type");
   if (event.listed) json["listed"] = true;

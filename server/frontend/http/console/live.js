@@ -57,7 +57,7 @@ function stop(text) {
   report(text);
 }
 
-// The value in the event of a collection is missing, or has a hash's internal encoding.
+// The value in the event of a collection is empty, or has the collection's internal encoding.
 function previewOf({value = '', value_type: type, hash}) {
   if (type || hash) return `(a ${type ?? 'hash'})`;
   const text = nameOf(value);

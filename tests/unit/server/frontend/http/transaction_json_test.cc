@@ -77,7 +77,7 @@ TEST(WatchEventJson, ACollectionKeepsTheTypeOfItsEvent) {
   kv::WatchEvent event{{"", 7}, kv::WatchEvent::Kind::kPut, false, "k"};
   event.type = kv::ValueType::kList;
   EXPECT_EQ(WatchEventJson(event).dump(),
-            R"({"type":"put","key":"k","version":"7",)"
+            R"({"type":"put","key":"k","value":"","version":"7",)"
             R"("value_type":"list"})");
 }
 
