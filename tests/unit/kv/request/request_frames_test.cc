@@ -77,6 +77,7 @@ TEST(RequestFrames, RangesAndSessionReadsAreAsDocumented) {
                                 .keys_only = true,
                                 .to = "b",
                                 .reverse = true});
+  range.extension = nullptr;
   ExpectRequestBytes(range, {}, "01110042000000016101620203");
   range.stale = range.to_group = true;
   range.group = raft::GroupId(5);
