@@ -126,8 +126,7 @@ nlohmann::ordered_json TransactionResultJson(
       transaction.branches[result.succeeded ? kv::kThen : kv::kElse];
   nlohmann::ordered_json results = nlohmann::ordered_json::array();
   for (size_t n = 0; n < std::min(steps.size(), result.results.size()); ++n) {
-    results.push_back(
-        OperationResultJson(steps[n], result.results[n], VersionAs::kString));
+    results.push_back(OperationResultJson(steps[n], result.results[n]));
   }
   return {{"succeeded", result.succeeded}, {"results", std::move(results)}};
 }

@@ -399,6 +399,24 @@ TEST_F(HttpServerTest, TakesARequestInPieces) {
   EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\nabc"));
 }
 
+TEST_F(HttpServerTest, IgnoresEmptyLinesBeforeARequest) {
+  Start();
+  Client client = Connected();
+  client.Send("\r\n" + Get("/hello?a") + "\r\n\r");
+  EXPECT_THAT(client.Answer(), EndsWith("hello a"));
+  client.Send("\n" + Get("/hello?b"));
+  EXPECT_THAT(client.Answer(), EndsWith("hello b"));
+}
+
+TEST_F(HttpServerTest, SendsNoContinueInHttp10) {
+  Start();
+  Client client = Connected();
+  client.Send(
+      "POST /echo HTTP/1.0\r\nContent-Length: 3\r\nExpect: "
+      "100-continue\r\n\r\nabc");
+  EXPECT_THAT(client.Answer(), EndsWith("\r\n\r\nabc"));
+}
+
 TEST_F(HttpServerTest, HeadGetsTheHeadAlone) {
   Start();
   Client client = Connected();
@@ -446,7 +464,8 @@ TEST_F(HttpServerTest, SaysWhatIsWrong) {
       "POST /echo HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: "
       "chunked\r\n\r\nz\r\n";
   for (const absl::string_view bad :
-       {"\r\n\r\n", "GET", "GET /hello HTTP/9.9\r\n\r\n", "GET /hello\r\n\r\n",
+       {"\rx\r\n\r\n", "GET", "GET /hello HTTP/9.9\r\n\r\n",
+        "GET /hello\r\n\r\n",
         "GET /hello HTTP/1.1\r\nHost: x\r\nno colon\r\n\r\n",
         "GET /hello HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n",
         "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nabc",
