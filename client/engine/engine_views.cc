@@ -57,6 +57,7 @@ void Engine::RouteInView(const OperationPtr& read) {
   FindSlot(*known.map, read.get());
   kv::Request& request = read->mutable_request();
   request.stale = true;
+  if (request.action == kv::Action::kView) return Begin(read);  // of group 0
   request.group = KV739_PLANTED(F2_read_follows_the_map)
                       ? router_.GroupOf(read->slot)
                       : known.map->OwnerOf(read->slot);

@@ -1,6 +1,7 @@
 #include "server/replica/backup/cut_coordinator.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -16,6 +17,8 @@ constexpr uint64_t kCutMilli = 1'000'000;
 constexpr uint64_t kCutRoundNanos = 2000 * kCutMilli;
 constexpr uint64_t kRepeatRoundNanos = 200 * kCutMilli;
 constexpr uint64_t kGiveWayMs = 2000;
+constexpr uint64_t kBetweenCutsMs = 10;
+constexpr uint64_t kWaitForFollowersNanos = 1000 * kCutMilli;
 // A caller that would wait longer is told to return shortly before the attempt.
 constexpr uint64_t kWaitForCutNanos = PauseBudget::kIntervalNanos * 5 / 4;
 
@@ -28,6 +31,12 @@ std::string SilentGroup(raft::GroupId group) {
 kv::Result CutMustWait(std::string why) {
   return kv::Failure(kv::Code::kUnavailable, std::move(why),
                      kv::Subcode::kCutMustWait);
+}
+
+kv::Result Held(uint64_t token) {
+  kv::Result result;
+  result.version = token;
+  return result;
 }
 
 }  // namespace
@@ -52,6 +61,12 @@ void CutCoordinator::OnRequest(Operation request) {
 }
 
 void CutCoordinator::OnReply(raft::NodeId from, const CutReply& reply) {
+  for (std::vector<Waiter>* list : {&waiters_, &unconfirmed_}) {
+    for (Waiter& waiter : *list) {
+      waiter.renewed |= reply.round == ~waiter.round &&
+                        absl::c_linear_search(reply.held, waiter.hold.token);
+    }
+  }
   if (reply.round != round_ || !sent_.contains(reply.group)) return;
   leaders_[reply.group] = from;
   replies_.try_emplace(reply.group, reply);
@@ -62,6 +77,7 @@ void CutCoordinator::GiveWay(std::optional<uint32_t> ms) {
 }
 
 void CutCoordinator::Advance() {
+  AnswerUnconfirmed();
   if (sent_.empty()) return Begin();
   if (replies_.size() < sent_.size() && now() < ends_nanos_) {
     if (now() >= repeat_nanos_) Send(/*to_all=*/true);
@@ -164,7 +180,7 @@ void CutCoordinator::EndCut() {
   why_not_ = std::string(run_.status().message());
   // Even a cluster that needs no pause must not spend its time on cuts.
   next_cut_nanos_ =
-      now() + std::max(run_.retry_after_ms(), kv::CutRun::kRetryMs) * kCutMilli;
+      now() + std::max(run_.retry_after_ms(), kBetweenCutsMs) * kCutMilli;
   const bool restoring = absl::c_any_of(
       run_.cuts(), [](const auto& cut) { return cut.second.restoring; });
   uint64_t token = run_.Next().id;
@@ -186,7 +202,9 @@ void CutCoordinator::SendHolds(uint64_t new_id) {
                   .round = round_ = context_.Random()};
   for (Waiter& waiter : waiters_) {
     waiter.joined = waiter.joined || waiter.wants == Waiter::kHold;
-    if (waiter.joined) entry.holds.push_back(waiter.hold);
+    if (!waiter.joined) continue;
+    waiter.round = round_;
+    entry.holds.push_back(waiter.hold);
   }
   sent_.clear();
   for (const raft::GroupId group : facts_().groups) {
@@ -207,8 +225,7 @@ std::optional<kv::Result> CutCoordinator::ResultOfHold(Waiter& waiter) {
     return reply != replies_.end() &&
            absl::c_linear_search(reply->second.held, waiter.hold.token);
   };
-  kv::Result result;
-  result.version = waiter.hold.token;
+  kv::Result result = Held(waiter.hold.token);
   if (waiter.wants == Waiter::kHold) {
     bool known = waiter.hold.ttl_ms == 0;
     for (const auto& [group, message] : sent_) {
@@ -218,7 +235,10 @@ std::optional<kv::Result> CutCoordinator::ResultOfHold(Waiter& waiter) {
         return CutMustWait(SilentGroup(group));
       }
     }
-    return known ? result : ViewIsGone();
+    if (known) return result;
+    waiter.until_nanos = now() + kWaitForFollowersNanos;
+    unconfirmed_.push_back(std::exchange(waiter, {}));
+    return result;  // which nobody awaits any more
   }
   std::vector<raft::GroupId> needed = {kv::kDirectoryGroup};
   for (const auto& [group, cut] : run_.cuts()) {
@@ -237,6 +257,15 @@ std::optional<kv::Result> CutCoordinator::ResultOfHold(Waiter& waiter) {
   waiter.wants = Waiter::kHold;
   waiter.hold.ttl_ms = 0;
   return std::nullopt;
+}
+
+void CutCoordinator::AnswerUnconfirmed() {
+  std::erase_if(unconfirmed_, [this](Waiter& waiter) {
+    if (!waiter.renewed && now() < waiter.until_nanos) return false;
+    context_.Answer(waiter.request,
+                    waiter.renewed ? Held(waiter.hold.token) : ViewIsGone());
+    return true;
+  });
 }
 
 void CutCoordinator::AnswerIf(
@@ -272,6 +301,7 @@ void CutCoordinator::Send(bool to_all) {
 }
 
 void CutCoordinator::Reset() {
+  absl::c_move(std::exchange(unconfirmed_, {}), std::back_inserter(waiters_));
   AnswerIf(
       [this](Waiter& waiter) { return context_.NotLeader(waiter.request); });
   sent_.clear();

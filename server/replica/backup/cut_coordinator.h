@@ -32,7 +32,9 @@ class CutCoordinator {
   // The term has ended, or the replica stops.
   void Reset();
 
-  bool busy() const { return !waiters_.empty() || !sent_.empty(); }
+  bool busy() const {
+    return !waiters_.empty() || !sent_.empty() || !unconfirmed_.empty();
+  }
 
  private:
   struct Waiter {
@@ -42,7 +44,9 @@ class CutCoordinator {
     uint64_t until_nanos = 0;  // it does not wait for a later attempt
     HoldViews::Hold hold = {};
     std::optional<kv::ChecksumScope> checksum = {};
-    bool joined = false;  // the current rounds are for it
+    bool joined = false;   // the current rounds are for it
+    uint64_t round = 0;    // that has sent its hold
+    bool renewed = false;  // by a follower
   };
 
   uint64_t now() const { return context_.turn().now_nanos; }
@@ -53,6 +57,7 @@ class CutCoordinator {
   void EndCut();
   void SendHolds(uint64_t new_id);
   std::optional<kv::Result> ResultOfHold(Waiter& waiter);
+  void AnswerUnconfirmed();
   // Answers and removes the waiters for which there is a result.
   void AnswerIf(
       absl::FunctionRef<std::optional<kv::Result>(Waiter&)> result_of);
@@ -61,6 +66,8 @@ class CutCoordinator {
   TaskContext context_;
   const std::function<kv::ClusterFacts()> facts_;
   std::vector<Waiter> waiters_;
+  // Renewals of views that no leader has. A follower may still confirm them.
+  std::vector<Waiter> unconfirmed_;
   kv::CutRun run_;
   std::optional<kv::ChecksumScope> checksum_;  // of the current cut
   uint64_t next_cut_nanos_ = 0;

@@ -65,11 +65,9 @@ void CutLeader::OnRound(Operation request, const kv::CutRound& round) {
 
 uint32_t CutLeader::MillisToWait() const {
   const uint64_t now = context_.turn().now_nanos;
-  PauseBudget budget = budget_;
-  if (pause_) {
-    budget.Spend(pause_->began_nanos, pause_->ends_nanos - pause_->began_nanos);
-  }
-  return static_cast<uint32_t>((budget.NanosToWait(now) + 999'999) / 1'000'000);
+  const uint64_t pause_ends = pause_ ? std::max(pause_->ends_nanos, now) : now;
+  const uint64_t nanos = std::max(budget_.NanosToWait(now), pause_ends - now);
+  return static_cast<uint32_t>((nanos + 999'999) / 1'000'000);
 }
 
 void CutLeader::Probe(Operation request) {
@@ -166,12 +164,15 @@ void CutLeader::Resume(Operation request, const kv::CutRound& round) {
 void CutLeader::EndPause() {
   if (!pause_) return;
   Pause pause = *std::exchange(pause_, std::nullopt);
+  // A pause whose time is over has already released its writes.
+  const bool delayed_writes =
+      context_.writes().has_unproposed() || !context_.writes().paused();
   context_.writes().Resume();
   task_->Poll(false);
   const uint64_t nanos = std::clamp(context_.turn().now_nanos,
                                     pause.began_nanos, pause.ends_nanos) -
                          pause.began_nanos;
-  budget_.Spend(pause.began_nanos, nanos);
+  if (delayed_writes) budget_.Spend(pause.began_nanos, nanos);
   ++stats_.pauses;
   stats_.paused_micros += nanos / 1000;
   if (!pause.waiting) return;

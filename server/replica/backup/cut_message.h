@@ -34,7 +34,8 @@ struct HoldViews {
   uint64_t id = 0;
   kv::GroupCuts cuts;
   uint64_t map_epoch = 0;
-  // A leader that applies the entry replies to this server.
+  // A leader that applies the entry replies to this server. So does a follower
+  // that renews a hold, with the round's bits inverted.
   raft::NodeId sender;
   uint64_t round = 0;
 

@@ -1,5 +1,6 @@
-// Limits the pauses of a group's leader: at most one a second, and in the long
-// run at most 0.5 % of the time. A pure computation.
+// Limits the pauses that delay a leader's writes: after a short burst at most
+// one a second, and in the long run at most 0.5 % of the time. A pure
+// computation.
 #ifndef KV739_SERVER_REPLICA_BACKUP_PAUSE_BUDGET_H_
 #define KV739_SERVER_REPLICA_BACKUP_PAUSE_BUDGET_H_
 
@@ -14,6 +15,8 @@ class PauseBudget {
   static constexpr uint64_t kShare = 200;
   // Pauses may run ahead of their share by this much, plus the last one.
   static constexpr uint64_t kCreditNanos = 500'000'000;
+  // While they are ahead by less than this, they need no interval.
+  static constexpr uint64_t kBurstNanos = 100'000'000;
 
   // 0: a pause may begin now.
   uint64_t NanosToWait(uint64_t now_nanos) const {
@@ -23,8 +26,9 @@ class PauseBudget {
     return allowed - std::min(allowed, now_nanos);
   }
   void Spend(uint64_t began_nanos, uint64_t nanos) {
-    next_nanos_ = began_nanos + kIntervalNanos;
     paid_nanos_ = std::max(paid_nanos_, began_nanos) + nanos * kShare;
+    if (paid_nanos_ - began_nanos >= kBurstNanos * kShare)
+      next_nanos_ = began_nanos + kIntervalNanos;
   }
 
  private:

@@ -67,6 +67,10 @@ void ViewTask::OnRequest(Operation request) {
     return context_.ReadView(std::move(request), view.store, view.slots);
   kv::Result result;
   result.value = view.encoded_slots;
+  // After a restart, only the group's clock knows the whole age.
+  const End end = After(kUnusedViewMs);
+  result.version = std::max((end.nanos - view.unused.nanos) / 1'000'000,
+                            end.clock - view.unused.clock);
   context_.Answer(request, std::move(result));
 }
 
@@ -144,7 +148,14 @@ void ViewTask::Apply(const HoldViews& entry) {
       reply.held.push_back(hold.token);
     }
   }
-  if (!context_.core().IsLeader()) return;
+  if (!context_.core().IsLeader()) {
+    // A leader that has restarted lacks the views that its followers have.
+    const auto is_renewed = [&](uint64_t token) {
+      return kv::ViewId(token) != entry.id;
+    };
+    if (absl::c_none_of(reply.held, is_renewed)) return;
+    reply.round = ~reply.round;
+  }
   context_.Send(entry.sender, EncodeCutMessage(kv::kDirectoryGroup, reply));
 }
 

@@ -745,6 +745,15 @@ TEST(PauseBudgetTest, KeepsPausesToTheirShare) {
   EXPECT_LE(paused, kHour / 200 + PauseBudget::kCreditNanos + kLongest);
 }
 
+TEST(PauseBudgetTest, OnlyABurstOfShortPausesNeedsNoInterval) {
+  constexpr uint64_t kPause = 2'000'000;
+  PauseBudget budget;
+  uint64_t now = 1;
+  for (; budget.NanosToWait(now) == 0; now += kPause) budget.Spend(now, kPause);
+  EXPECT_NEAR(now, PauseBudget::kBurstNanos, 2 * kPause);
+  EXPECT_EQ(budget.NanosToWait(now), PauseBudget::kIntervalNanos - kPause);
+}
+
 class InterruptedRestoreTest : public BackupHostTest {
  protected:
   // Stops a restore of "a/" when it has written some keys.

@@ -172,6 +172,8 @@ TEST_F(ViewHostTest, TimesToLiveAreThoseOfTheInstant) {
   const kv::Result read = Read(0, view, "a");
   EXPECT_TRUE(read.found);
   EXPECT_NEAR(read.ttl_ms, 2800, 50);
+  const kv::Result age = Read(0, view, raft::GroupId(0), kv::ViewRequest({}));
+  EXPECT_NEAR(age.version, 5000, 200);
 }
 
 TEST_F(ViewHostTest, WaitingRequestsShareACutButOneNeverJoinsItsPause) {
@@ -229,6 +231,41 @@ TEST_F(ViewHostTest, AViewLastsUntilItsLastHolderEnds) {
   const uint64_t closed = Open();
   ASSERT_TRUE(Hold(closed, 0).ok());
   EXPECT_EQ(StatsOf(Leader()).open, 0u);
+}
+
+TEST_F(ViewHostTest, PausesThatDelayNoWriteFollowEachOtherAtOnce) {
+  Start(3);
+  SeparateLeaders();
+  const int leader = Leader();
+  for (int n = 0; n < 100; ++n) {
+    hosts_->Submit(leader, Tagged(kv::ViewRequest({0, 30'000})));
+    hosts_->Tick(kTicksPerSecond / 10);
+    ASSERT_TRUE(hosts_->answers()->Has(tag_)) << n;
+    ASSERT_TRUE(Hold(Await(tag_).version, 0).ok());
+  }
+}
+
+TEST_F(ViewHostTest, FollowersRenewAViewThatTheLeaderLacks) {
+  Start(1);
+  const int node = (Leader() + 1) % 5;
+  hosts_->Crash(node);
+  hosts_->WatchDisk(node, &disk_);
+  hosts_->Restart(node);
+  hosts_->Tick(kTicksPerSecond);
+  const uint64_t view = Open();
+  const uint64_t free_bytes = std::exchange(free_bytes_, 1 << 20);
+  hosts_->Tick(3 * kTicksPerSecond);
+  free_bytes_ = free_bytes;
+  hosts_->Tick(3 * kTicksPerSecond);
+  hosts_->host(Leader())->TransferLeadership(
+      raft::GroupId(0), hosts_->newest_map()->nodes[node].id,
+      [](const auto& /*any*/) {});
+  hosts_->Tick(20);
+  ASSERT_EQ(Leader(), node);
+  ASSERT_EQ(Read(node, view, "a").code, kv::Code::kGone);
+  EXPECT_EQ(Hold(view, 30'000).version, view);
+  ASSERT_TRUE(Hold(view, 0).ok());
+  EXPECT_EQ(Hold(view, 30'000).code, kv::Code::kGone);
 }
 
 TEST_F(ViewHostTest, AReplayedLogRevivesNoExpiredView) {
@@ -309,7 +346,6 @@ TEST_F(ViewHostTest, AnOlderProgramGetsTheNextPause) {
   };
   Open();
   const uint32_t wait_ms = ask({Round::kProbe}).retry_after_ms;
-  ASSERT_GT(wait_ms, 0u);
   for (uint32_t ms = 0; ms < wait_ms + 500; ms += 1000 / kTicksPerSecond) {
     hosts_->Submit(Leader(), Tagged(kv::ViewRequest({0, 30'000})));
     hosts_->Tick();
