@@ -120,6 +120,15 @@ absl::string_view NearestAttribute(absl::string_view key) {
                            });
 }
 
+// Whether the blanks that `rest` begins with are those of "key = value".
+bool SurroundsEquals(absl::string_view word, absl::string_view rest) {
+  rest = absl::StripLeadingAsciiWhitespace(rest);
+  if (absl::StartsWith(rest, "=")) return word.find_first_of(":=") == word.npos;
+  // In "zone= http=80", the value is missing.
+  return absl::EndsWith(word, "=") &&
+         !absl::StrContains(rest.substr(0, rest.find_first_of(" \t,;")), '=');
+}
+
 // One pass over the text; line and column are those of the word at hand.
 class Parser {
  public:
@@ -181,6 +190,10 @@ class Parser {
     const auto is_in = [](absl::string_view set, char c) {
       return set.find(c) != absl::string_view::npos;
     };
+    line = line.substr(0, line.find('#'));
+    if (absl::StartsWith(absl::StripLeadingAsciiWhitespace(line), ";")) {
+      return absl::OkStatus();  // a comment, as in an INI file
+    }
     bool first = true;
     for (size_t at = 0; at < line.size();) {
       if (absl::ascii_isspace(line[at]) || is_in(kQuotes, line[at])) {
@@ -192,12 +205,13 @@ class Parser {
         ++at;
         continue;
       }
-      if (line[at] == '#') break;
       column_ = at + 1;
       std::string word;
-      for (; at < line.size() && !absl::ascii_isspace(line[at]) &&
-             !is_in(kBetweenServers, line[at]);
-           ++at) {
+      for (; at < line.size() && !is_in(kBetweenServers, line[at]); ++at) {
+        if (absl::ascii_isspace(line[at])) {
+          if (!SurroundsEquals(word, line.substr(at))) break;
+          continue;
+        }
         if (!is_in(kQuotes, line[at])) word += line[at];
       }
       absl::Status status = ParseWord(word, first);
@@ -250,8 +264,11 @@ class Parser {
 
   // What stands behind the = of `setting_`.
   absl::Status ParseSwitch(absl::string_view text, bool* out) const {
-    *out = absl::EqualsIgnoreCase(text, "on");
-    if (*out || absl::EqualsIgnoreCase(text, "off")) return absl::OkStatus();
+    const std::string word = absl::AsciiStrToLower(text);
+    *out = word == "on" || word == "true" || word == "yes";
+    if (*out || word == "off" || word == "false" || word == "no") {
+      return absl::OkStatus();
+    }
     return Error(
         absl::StrCat(setting_, " ", Quote(text), " must be on or off"));
   }
@@ -404,6 +421,13 @@ class Parser {
     const auto [it, fresh] =
         used->emplace(std::pair(server.address.host, wanted),
                       Use{server.line, std::string(what)});
+    if (wanted == server.address.port) {
+      return ErrorAt(
+          server.line, given ? column : server_column,
+          absl::StrCat("the server's address and its ", given ? "" : "default ",
+                       what, " port are both ", wanted, "; set another ", what,
+                       "=PORT"));
+    }
     if (!fresh) {
       return ErrorAt(
           server.line, given ? column : server_column,

@@ -15,20 +15,17 @@ bool ParseDigits(absl::string_view text, uint64_t* number) {
          absl::SimpleAtoi(text, number);
 }
 
-std::optional<uint64_t> ParseByteSize(absl::string_view text,
-                                      Kilobyte kilobyte) {
+std::optional<uint64_t> ParseByteSize(absl::string_view text) {
   const std::string upper = absl::AsciiStrToUpper(text);
   text = upper;
-  if (absl::ConsumeSuffix(&text, "IB") || !absl::ConsumeSuffix(&text, "B")) {
-    kilobyte = Kilobyte::kBinary;
-  }
+  const bool binary =
+      absl::ConsumeSuffix(&text, "IB") || !absl::ConsumeSuffix(&text, "B");
   uint64_t unit = 1;
   constexpr absl::string_view kPrefixes = "KMGT";
   const size_t prefix =
       text.empty() ? std::string::npos : kPrefixes.find(text.back());
   if (prefix != std::string::npos) {
-    for (size_t n = 0; n <= prefix; ++n)
-      unit *= static_cast<uint64_t>(kilobyte);
+    for (size_t n = 0; n <= prefix; ++n) unit *= binary ? 1024 : 1000;
     text.remove_suffix(1);
   }
   uint64_t bytes = 0;

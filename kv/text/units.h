@@ -13,12 +13,9 @@ namespace kv739 {
 // Only digits: no sign, no blanks.
 bool ParseDigits(absl::string_view text, uint64_t* number);
 
-// What "KB" means. Both are released: settings are decimal, the command binary.
-enum class Kilobyte : uint16_t { kDecimal = 1000, kBinary = 1024 };
-
-// "4096", "500K", "1.5GB" or "10 GiB". "K" and "KiB" are always 1024 bytes.
-std::optional<uint64_t> ParseByteSize(absl::string_view text,
-                                      Kilobyte kilobyte);
+// "4096", "500K", "1.5GB" or "10 GiB". "KB" is 1000 bytes, and "K" and "KiB"
+// are 1024.
+std::optional<uint64_t> ParseByteSize(absl::string_view text);
 
 // "500ms", "30s", "1.5h", "7d" or "1d12h"; never negative. Only 0 needs no
 // unit.

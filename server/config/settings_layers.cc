@@ -62,7 +62,7 @@ absl::Status Assign(const Setting& setting, const NumberSetting& kind,
                     absl::string_view text, Settings* settings) {
   uint64_t value = 0;
   if (kind.unit == Unit::kBytes) {
-    const auto bytes = ParseByteSize(text, Kilobyte::kDecimal);
+    const auto bytes = ParseByteSize(text);
     if (!bytes) {
       return Expected(setting, "a size such as 1048576 or 64MiB", text);
     }

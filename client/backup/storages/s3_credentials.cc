@@ -25,6 +25,21 @@ std::string TrimmedVariable(const char* name) {
 
 // They go into HTTP headers.
 absl::Status CheckCredentialText(const S3Credentials& credentials) {
+  // AWS's tools disagree on whether these are a part of the value.
+  for (const std::string& text :
+       {credentials.key_id, credentials.secret, credentials.token}) {
+    const std::string spaced = absl::StrReplaceAll(text, {{"\t", " "}});
+    if (spaced.contains(" #") || spaced.contains(" ;")) {
+      return absl::PermissionDeniedError(
+          "an S3 credential is followed by a comment; give the comment a line "
+          "of its own");
+    }
+    if (text.size() > 1 && text.front() == text.back() &&
+        (text.front() == '"' || text.front() == '\'')) {
+      return absl::PermissionDeniedError(
+          "an S3 credential is in quotes; remove them");
+    }
+  }
   const std::string all =
       absl::StrCat(credentials.key_id, credentials.secret, credentials.token);
   if (std::none_of(all.begin(), all.end(), absl::ascii_iscntrl)) {

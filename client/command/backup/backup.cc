@@ -97,7 +97,7 @@ CLI::Option* AddPeriodOption(CLI::App* verb, const char* name,
 }
 
 uint64_t RateArgument(const std::string& word) {
-  const std::optional<uint64_t> bytes = ParseByteSize(word, Kilobyte::kBinary);
+  const std::optional<uint64_t> bytes = ParseByteSize(word);
   if (bytes >= 1024U && bytes < uint64_t{1} << 50) return *bytes;
   throw CLI::ValidationError(
       "--rate", "expected at least 1K bytes per second, such as 500K or 50M");

@@ -227,7 +227,7 @@ struct NamespaceLimit {
 
 std::optional<uint64_t> ParseByteQuota(absl::string_view word) {
   constexpr uint64_t kTooLarge = 1'000'000'000'000'000;
-  const std::optional<uint64_t> bytes = ParseByteSize(word, Kilobyte::kBinary);
+  const std::optional<uint64_t> bytes = ParseByteSize(word);
   return bytes > 0U && bytes < kTooLarge ? bytes : std::nullopt;
 }
 

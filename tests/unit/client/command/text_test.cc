@@ -14,17 +14,14 @@ namespace {
 
 const bool kLocale = (InitLocale(), true);
 
-TEST(Units, OnlyTheSuffixWithoutIDependsOnTheCaller) {
-  EXPECT_EQ(ParseByteSize("10GB", Kilobyte::kDecimal), 10'000'000'000U);
-  EXPECT_EQ(ParseByteSize("10GB", Kilobyte::kBinary), uint64_t{10} << 30);
-  for (const Kilobyte kilobyte : {Kilobyte::kDecimal, Kilobyte::kBinary}) {
-    for (const char* size : {"1536", "1536 B", "1.5K", "1.5 kib"}) {
-      EXPECT_EQ(ParseByteSize(size, kilobyte), 1536U) << size;
-    }
-    EXPECT_EQ(ParseByteSize("18446744073709551615", kilobyte), UINT64_MAX);
-    for (const char* size : {"", "K", "-1K", "1X", "nan", "17179869184GiB"}) {
-      EXPECT_EQ(ParseByteSize(size, kilobyte), std::nullopt) << size;
-    }
+TEST(Units, OnlyTheSuffixWithoutIIsDecimal) {
+  EXPECT_EQ(ParseByteSize("10GB"), 10'000'000'000U);
+  for (const char* size : {"1536", "1536 B", "1.5K", "1.5 kib", "1.536kb"}) {
+    EXPECT_EQ(ParseByteSize(size), 1536U) << size;
+  }
+  EXPECT_EQ(ParseByteSize("18446744073709551615"), UINT64_MAX);
+  for (const char* size : {"", "K", "-1K", "1X", "nan", "17179869184GiB"}) {
+    EXPECT_EQ(ParseByteSize(size), std::nullopt) << size;
   }
 }
 

@@ -17,20 +17,6 @@ namespace {
 constexpr char kThree[] = "a:1\nb:1\nc:1\n";
 
 TEST(ClusterFile, ReadsServersInOrder) {
-  const auto file = ParseClusterFile(
-      "\xef\xbb\xbf# three and a half\r\n"
-      "\r\n"
-      "localhost:50051\t \r\n"
-      "  LocalHost:50052 metrics=9191 http=8181 # the second\r\n"
-      "[0:0:0:0::1]:50053 http=1\r\n"
-      "\t\n"
-      "10.0.0.1:65535#no comment: a # must be apart\n"
-      "node_4.example-1.org:1",
-      "f");
-  ASSERT_FALSE(file.ok());
-  EXPECT_EQ(file.status().message(),
-            "f:7:1: port \"65535#no\" is not in 1..65535");
-
   const auto good = ParseClusterFile(
       "\xef\xbb\xbf# three\r\n"
       "\r\n"
@@ -181,8 +167,8 @@ INSTANTIATE_TEST_SUITE_P(
                 "f:2:1: default metrics port 9091 of a is already used by "
                 "metrics on line 1; set metrics=PORT"},
         BadCase{"a:8080\nb:1\nc:1",
-                "f:1:1: default http port 8080 of a is already used by the "
-                "server on line 1; set http=PORT"},
+                "f:1:1: the server's address and its default http port are "
+                "both 8080; set another http=PORT"},
         BadCase{"a:1\n#" + std::string(1024, 'x'),
                 "f:2:1025: line of 1025 bytes; the limit is 1024"},
         BadCase{"groups_per_five=2\na:1\nb:1\n groups_per_five=2\nc:1",
@@ -272,6 +258,8 @@ TEST(ClusterFile, IsReadAsPeopleSaveIt) {
                                                              "b:1\x94"}})},
       {"URLs", absl::StrReplaceAll(
                    plain, {{"a:1", "http://a:1"}, {"b:1", "HTTP://b:1/"}})},
+      {"comments", absl::StrReplaceAll(plain, {{"b:1", " ; d:1\nb:1#d:2"}})},
+      {"spaces around =", absl::StrReplaceAll(plain, {{"=", " = "}})},
       {"commas", "groups_per_five=2\na:1 metrics=7, b:1,c:1 http=8,\n"},
       {"semicolons", "groups_per_five=2;\na:1 metrics=7;\nb:1;c:1 http=8\n"},
   };
@@ -286,6 +274,16 @@ TEST(ClusterFile, IsReadAsPeopleSaveIt) {
     EXPECT_EQ(file->servers[1].address.ToString(), "b:1");
     EXPECT_EQ(file->servers[2].address.ToString(), "c:1");
     EXPECT_EQ(file->servers[2].http_port, 8);
+  }
+}
+
+TEST(ClusterFile, ASwitchHasSeveralSpellings) {
+  for (const auto& [word, on] : {std::pair{" on", true},
+                                 {"True", true},
+                                 {"yes", true},
+                                 {"false", false}}) {
+    const std::string text = std::string(kThree) + "hash_tags =" + word;
+    EXPECT_EQ(ParseClusterFile(text, "f").value().hash_tags, on) << word;
   }
 }
 

@@ -286,6 +286,10 @@ TEST_F(S3StorageTest, CredentialsAreRequired) {
   const ScopedVariable secret("AWS_SECRET_ACCESS_KEY", nullptr);
   EXPECT_TRUE(
       Fails(open(), StatusCode::kPermissionDenied, "AWS_SECRET_ACCESS_KEY"));
+  WriteCredentials(Profile("default", "\"secret\""));
+  EXPECT_TRUE(Fails(open(), StatusCode::kPermissionDenied, "in quotes"));
+  WriteCredentials(Profile("default", "secret  # of May"));
+  EXPECT_TRUE(Fails(open(), StatusCode::kPermissionDenied, "a comment"));
   WriteCredentials(Profile("backup", MockS3::kSecret));
   EXPECT_TRUE(Fails(open(), StatusCode::kPermissionDenied, "[default]"));
   const ScopedVariable profile("AWS_PROFILE", "backup");
