@@ -51,8 +51,9 @@ void WarnOfGap(const FileName& point, const PointChoice& choice,
 
 // A failed comparison ends its chain, and puts the points after the last good
 // one in doubt.
-absl::Status WarnOfMismatch(Repository* repository, const Catalog& catalog,
-                            const FileName& point, const Warn& warn) {
+absl::Status CheckMismatch(Repository* repository, const Catalog& catalog,
+                           const FileName& point, bool named,
+                           const Warn& warn) {
   bool failed = false;
   uint64_t matched_unix_ms = 0;
   const auto visit = [&](const StoredManifest& stored) {
@@ -67,10 +68,12 @@ absl::Status WarnOfMismatch(Repository* repository, const Catalog& catalog,
     if (absl::IsUnavailable(status)) return status;
   }
   if (!failed || point.unix_ms <= matched_unix_ms) return absl::OkStatus();
-  warn(absl::StrCat(
+  const std::string doubt = absl::StrCat(
       DescribePoint(point),
       " may be wrong: its chain failed the next comparison with the replicas; "
-      "`kv739 backup verify` names the newest intact point"));
+      "`kv739 backup verify` names the newest intact point");
+  if (!named) return absl::DataLossError(doubt + "; choose a point with --cut");
+  warn(doubt);
   return absl::OkStatus();
 }
 
@@ -301,8 +304,8 @@ absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
     }
     if (!skips) {
       WarnOfGap(*name, choice, warn);
-      const absl::Status status =
-          WarnOfMismatch(repository, catalog, *name, warn);
+      const absl::Status status = CheckMismatch(
+          repository, catalog, *name, choice.number || choice.loose, warn);
       return status.ok() ? name : status;
     }
     for (Catalog::File& file : catalog.files) {

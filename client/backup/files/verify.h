@@ -61,8 +61,9 @@ std::optional<FileName> NewestWholePoint(Repository* repository,
 using Warn = std::function<void(const std::string& line)>;
 
 // ChoosePoint() for a reader of the keys. Release 0.3.0 saved points while keys
-// were half restored; only their numbers choose these. `warn` gets what the
-// operator should know about the point.
+// were half restored; only their numbers choose these, and the points that
+// failed a comparison with the replicas. `warn` gets what the operator should
+// know about the point.
 absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,
                                           Catalog catalog,
                                           const PointChoice& choice,

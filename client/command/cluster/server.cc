@@ -1,5 +1,8 @@
 #include "client/command/cluster/server.h"
 
+#include <algorithm>
+
+#include "client/admin/report/outages.h"
 #include "client/admin/report/status_json.h"
 #include "client/command/cluster/survey.h"
 #include "client/command/commands.h"
@@ -26,6 +29,18 @@ int ServerList(Context& context) {
   const ClusterView& view = cluster.view;
   context.Show(ServersText(view, context.UseColor()), ServersJson(view));
   return view.verdict == Verdict::kUnreachable ? kUnreachable : kOk;
+}
+
+// A start does not wait for a group that has no majority.
+std::string StartedWithoutLeader(const ClusterView& view,
+                                 const std::string& address) {
+  for (const GroupView& group : view.groups) {
+    if (group.leader.empty() &&
+        std::ranges::contains(group.members, address, &MemberView::server)) {
+      return "started; " + WhyLeaderless(view, group.id);
+    }
+  }
+  return "";
 }
 
 }  // namespace
@@ -67,6 +82,10 @@ int ServerStart(Context& context, const std::string& address, bool is_new,
       },
       [&](ClusterClient* cluster) {
         return WhyNotJoined(FetchView(cluster), cluster->MappedName(address));
+      },
+      [&](ClusterClient* cluster) {
+        return StartedWithoutLeader(FetchView(cluster),
+                                    cluster->MappedName(address));
       });
 }
 

@@ -87,7 +87,8 @@ int FailChange(const Context& context, const std::string& what,
 
 int ChangeServer(Context& context, const std::string& address, const char* done,
                  const std::function<int(kv739_client*)>& call,
-                 const std::function<std::string(ClusterClient*)>& tell) {
+                 const std::function<std::string(ClusterClient*)>& tell,
+                 const std::function<std::string(ClusterClient*)>& instead) {
   absl::StatusOr<kv739_client*> data = context.Data();
   if (!data.ok()) return context.FailUsage(data.status());
   absl::StatusOr<ClusterClient*> cluster = context.Cluster();
@@ -98,8 +99,10 @@ int ChangeServer(Context& context, const std::string& address, const char* done,
     return context.Fail(ExitOf(code), kv739_last_error());
   }
   context.changed = true;
-  context.Confirm(absl::StrCat(address, " ", done),
-                  {{"server", address}, {"done", done}});
+  std::string outcome = instead ? instead(*cluster) : "";
+  if (outcome.empty()) outcome = done;
+  context.Confirm(absl::StrCat(address, " ", outcome),
+                  {{"server", address}, {"done", outcome}});
   return kOk;
 }
 

@@ -61,10 +61,12 @@ int MakeChange(Context& context, const Survey& cluster, const std::string& what,
 }
 
 // Makes a long `call` of lib739kv about a server, shows what `tell` says in the
-// meantime, and prints "`address` `done`".
-int ChangeServer(Context& context, const std::string& address, const char* done,
-                 const std::function<int(kv739_client*)>& call,
-                 const std::function<std::string(ClusterClient*)>& tell);
+// meantime, and prints "`address` `done`", or what `instead` returns, if any.
+int ChangeServer(
+    Context& context, const std::string& address, const char* done,
+    const std::function<int(kv739_client*)>& call,
+    const std::function<std::string(ClusterClient*)>& tell,
+    const std::function<std::string(ClusterClient*)>& instead = {});
 
 enum class Poll { kDone, kProgress, kWaiting };
 // Polls until kDone. False after Ctrl-C or --timeout, or without that option

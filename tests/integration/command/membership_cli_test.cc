@@ -230,6 +230,15 @@ TEST_F(MembershipCliTest, FiveServersAndOneMore) {
   TwoOperatorsAtOnce();
 }
 
+TEST_F(MembershipCliTest, AStartWithoutAMajorityDoesNotClaimToHaveCaughtUp) {
+  ASSERT_NO_FATAL_FAILURE(StartWith(5, 0));
+  for (int i = 0; i < 4; ++i) Expect({"server", "kill", address(i)}, kOk);
+  EXPECT_THAT(Run({"server", "start", address(0)}).error,
+              HasSubstr("started; group 0 has no majority"));
+  EXPECT_THAT(Run({"server", "start", address(1)}).error,
+              HasSubstr("started and caught up"));
+}
+
 TEST_F(MembershipCliTest, TheClassicCalls) {
   ASSERT_NO_FATAL_FAILURE(StartWith(4, 1));
   ASSERT_EQ(kv739_init(cluster().config().c_str()), 0);

@@ -284,12 +284,16 @@ absl::Status RunStandby(const BackupJob& job) {
   if (given.verb == BackupArguments::Verb::kPromote) {
     const absl::StatusOr<kv::Standby> at = backup::Promote(standby);
     if (!at.ok()) return at.status();
+    std::string text = "promoted without a restore point";
+    if (at->number != 0)
+      text = absl::StrCat("promoted at restore point ", at->number);
+    // After a demotion, the primary has accepted no later writes.
+    if (at->number != 0 && standby.at_least == 0) {
+      absl::StrAppend(&text, "; any writes after ",
+                      backup::FormatDate(at->unix_ms), " are lost");
+    }
     job.reporter.Confirm(
-        at->number == 0
-            ? "promoted without a restore point"
-            : absl::StrCat("promoted at restore point ", at->number,
-                           "; any writes after ",
-                           backup::FormatDate(at->unix_ms), " are lost"),
+        text,
         {{"point",
           at->number == 0 ? Json() : PointJson(at->number, at->unix_ms)}});
   } else {

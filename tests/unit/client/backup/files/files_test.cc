@@ -591,14 +591,17 @@ TEST_F(BackupFiles, OnlyItsNumberChoosesAPointOfHalfRestoredKeys) {
   EXPECT_THAT(Verify().notes.at(0), testing::HasSubstr("2 points"));
 }
 
-TEST_F(BackupFiles, PointsBeforeAFailedComparisonGetAWarning) {
+TEST_F(BackupFiles, PointsBeforeAFailedComparisonNeedTheirNumber) {
   ChainBuilder chain = AddChain(kNoon);
   const FileName doubtful = chain.Commit({});
   EXPECT_FALSE(repository_.LoadChain(doubtful)->mismatch);
   chain.next.mismatch = true;
   const FileName last = chain.Commit({.point = false, .counted = true});
   EXPECT_TRUE(repository_.LoadChain(last)->mismatch);
-  EXPECT_EQ(ChooseSound({}).number, doubtful.number);
+  EXPECT_TRUE(absl::IsDataLoss(
+      ChooseSoundPoint(&repository_, List(), {}, [](const std::string&) {
+      }).status()));
+  EXPECT_EQ(ChooseSound({.number = doubtful.number}).number, doubtful.number);
   EXPECT_THAT(warnings_, testing::HasSubstr("may be wrong"));
   ChooseSound({.number = 4});
   EXPECT_EQ(warnings_, "");
