@@ -305,7 +305,7 @@ server = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]))
 with open(sys.argv[2], encoding="ascii", newline="") as file:
     rows = itertools.islice(csv.reader(file), 1, None)
     while batch := list(itertools.islice(rows, int(sys.argv[3]))):
-        puts = [{"request_put": {"key": key, "value": value}} for key, value in batch]
+        puts = [{"request_put": {"key": key, "value": value}} for key, value, *_ in batch]
         server.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
         response = server.getresponse()
         body = response.read()

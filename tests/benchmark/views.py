@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Reads all keys at one instant while 64 clients write, in turn with etcd, on five servers each.
 
-kv739 runs `scan --consistent`, and for comparison a plain scan. etcd runs `etcdctl get --prefix`,
+kv739 runs `scan`, and for comparison `scan --loose`. etcd runs `etcdctl get --prefix`,
 which reads one revision. The writers' p99 is measured in periods of --seconds, and the table has
 the worst period during a read. The last row of kv739 has a client that opens views without rest.
 
@@ -78,9 +78,9 @@ def main() -> None:
     with kv739_cluster(options, options.groups) as system:
         scan = [*system.kv739, "--timeout", "600000", "scan", "bench"]
         measure_all(system, table, {
-            "kv739, only writers": None, "kv739, plain scan": scan,
-            "kv739, view": [*scan, "--consistent"],
-            "kv739, views of one key": [*scan, "--consistent", "--limit", "1"]})
+            "kv739, only writers": None, "kv739, plain scan": [*scan, "--loose"],
+            "kv739, view": scan,
+            "kv739, views of one key": [*scan, "--limit", "1"]})
     table["kv739, view"]["rate of a plain scan"] = [
         plain / view for plain, view in zip(table["kv739, plain scan"]["read, s"],
                                             table["kv739, view"]["read, s"], strict=True)]

@@ -88,15 +88,15 @@ class StoredCollections(unittest.TestCase):
         self.assertIn("jsonl", self.cluster.kv739("export", "--format", "csv", "--prefix", "c/list",
                                                   may_fail=True).stderr)
 
-    def test_import_warns_of_a_group_without_its_element(self) -> None:
+    def test_import_rejects_a_group_without_its_element(self) -> None:
         self.addCleanup(self.client.call, "DEL", "typo")
         (self.cluster.home / "typo.jsonl").write_text(json.dumps({
             "key": "typo", "type": "stream", "offset": 0, "last_id": "0-0", "elements": [
                 ["consumer", "new", "c", "1"], ["consumer", "old", "c", "1"],
                 ["group", "new", "0-0", "0"]]}) + "\n")
-        notes = self.cluster.kv739("import", "typo.jsonl").stderr
+        notes = self.cluster.kv739("import", "typo.jsonl", may_fail=True).stderr
         self.assertRegex(notes, r"for its group \W?old")
-        self.assertEqual(notes.count("for its group"), 1)
+        self.assertEqual(self.client.call("EXISTS", "typo"), 0)
 
     def test_a_backup_has_the_pages_of_its_base_and_of_later_changes(self) -> None:
         self.clear()
@@ -166,18 +166,17 @@ class StoredCollections(unittest.TestCase):
         self.cluster.kv739(*restore, "y/", "--as", "yy/")
         self.assertEqual(self.client.call("LLEN", "yy/" + rest), 1)
 
-    def test_a_collection_in_redis_that_cannot_be_stored_is_left_out(self) -> None:
+    def test_a_collection_in_redis_that_cannot_be_stored_is_a_bad_key(self) -> None:
         source = self.enterContext(resp.Connection(self.redis))
         self.addCleanup(source.call, "DEL", "big", "big2")
         source.pipeline(("RPUSH", "big", *range(3000), b"x" * 1_024_001), ("SET", "big2", 1))
         self.client.call("RPUSH", "big", "old")
         self.addCleanup(self.client.call, "DEL", "big", "big2")
         command = ["import", f"redis://127.0.0.1:{self.redis}", "--prefix", "big"]
-        counts = json.loads(self.cluster.kv739("--json", *command).stdout)
-        self.assertEqual([counts[name] for name in ("valid", "bad", "written", "other_types")],
-                         [1, 0, 1, {"list": 1}])
+        counts = json.loads(self.cluster.kv739("--json", *command, "--skip-bad", "big.bad").stdout)
+        self.assertEqual([counts[name] for name in ("valid", "bad", "written")], [1, 1, 1])
         self.assertEqual(self.client.call("LRANGE", "big", 0, 1), [b"old"])
-        notes = self.cluster.kv739(*command, "--dry-run").stderr
+        notes = self.cluster.kv739(*command, "--dry-run", may_fail=True).stderr
         self.assertIn("'big': an element has", notes)
         self.assertNotIn("the collection", notes)
 
@@ -222,7 +221,7 @@ class StoredCollections(unittest.TestCase):
         self.assertEqual(page.stdout, "8\t8\n9\t9\n")
         self.assertIn("--offset 9", page.stderr)
         self.assertEqual(self.cluster.kv739("get", "--elements", LONG.decode()).stdout, "1\n")
-        self.assertEqual(self.cluster.kv739("scan", "c/").stdout, "c/z\t(a zset)\n")
+        self.assertEqual(self.cluster.kv739("scan", "c/z").stdout, "c/z\t(a zset)\n")
         self.assertEqual(self.cluster.kv739("watch", "c/z", "--list", "--count", "1").stdout,
                          "put\tc/z\t(a zset)\n")
         url = f"http://127.0.0.1:{self.cluster.redis_ports[0] - 1}/v1/"

@@ -1,8 +1,9 @@
-// The options --consistent and --view of the verbs that read.
+// The options --consistent, --loose and --view of the verbs that read.
 #ifndef KV739_CLIENT_COMMAND_BASE_VIEW_OPTIONS_H_
 #define KV739_CLIENT_COMMAND_BASE_VIEW_OPTIONS_H_
 
 #include <cstdint>
+#include <optional>
 
 #include "client/command/base/command.h"
 #include "client/command/base/context.h"
@@ -10,10 +11,8 @@
 namespace kv739::command {
 
 struct ViewArguments {
-  bool consistent = false;
+  std::optional<bool> consistent;  // none: the verb decides
   uint64_t token = 0;
-
-  bool wanted() const { return consistent || token != 0; }
 };
 
 // Opening may wait long for the next pause of writes.
@@ -22,8 +21,9 @@ inline int ViewTimeoutMs(const Context& context) {
 }
 // They exclude the options that `verb` has for other kinds of reads.
 void AddViewOptions(CLI::App* verb, ViewArguments* view);
-// Runs `action` with the view as its Context::Data(), if one is wanted.
-int RunInView(Context& context, const ViewArguments& view,
+// Runs `action` with a view as its Context::Data(), if the options or else
+// `by_default` want one.
+int RunInView(Context& context, const ViewArguments& view, bool by_default,
               const Action& action);
 
 }  // namespace kv739::command

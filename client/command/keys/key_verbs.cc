@@ -569,7 +569,8 @@ void AddKeyVerbs(Command* app, absl::string_view only) {
     added->callback([app, &verb, a] {
       if (verb.takes_list) CheckKeyList(a);
       app->Choose([&verb, a](Context& c) {
-        return RunInView(c, a->scan.view,
+        const bool lists = a->many && verb.action == KV739_ACTION_GET;
+        return RunInView(c, a->scan.view, lists && !a->scan.stale,
                          [&](Context& in) { return RunKeyVerb(in, verb, a); });
       });
     });

@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
+#include "client/api/errors.h"
 #include "client/command/base/walk.h"
 #include "client/command/transfer/encoder.h"
 #include "kv/base/key_prefix.h"
@@ -32,19 +33,20 @@ class KeyPrinter {
 
   kv::KeyWalk RangeWalk(const KeyBounds& bounds, bool reverse) const {
     return {kv::KeyWalk::Kind::kList,
-            kv::RangeRequest({.from = bounds.from,
-                              .keys_only = arguments_.keys_only,
-                              .to = bounds.to,
-                              .reverse = reverse},
-                             arguments_.stale),
+            WithLongKeys(kv::RangeRequest({.from = bounds.from,
+                                           .keys_only = arguments_.keys_only,
+                                           .to = bounds.to,
+                                           .reverse = reverse},
+                                          arguments_.stale)),
             arguments_.limit};
   }
   kv::KeyWalk ScanWalk(uint64_t limit) const {
-    return {kv::KeyWalk::Kind::kList,
-            kv::ScanPageRequest({.prefix = arguments_.prefix,
-                                 .keys_only = arguments_.keys_only},
-                                arguments_.stale),
-            limit};
+    return {
+        kv::KeyWalk::Kind::kList,
+        WithLongKeys(kv::ScanPageRequest(
+            {.prefix = arguments_.prefix, .keys_only = arguments_.keys_only},
+            arguments_.stale)),
+        limit};
   }
   int PrintPages(kv::KeyWalk* walk, AfterSlowPage after_slow);
   // The first page appears at once, however the rest is read.
@@ -53,16 +55,15 @@ class KeyPrinter {
   const std::string& last_key() const { return last_key_; }  // of PrintPages()
 
  private:
-  void Print(const kv::ScanPage::Entry& entry);
+  int Print(const kv::ScanPage::Entry& entry);
 
   const Context& context_;
   kv739_client* const client_;
   const ScanArguments& arguments_;
-  bool warned_ = false;  // about ambiguous output
   std::string last_key_;
 };
 
-void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
+int KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
   const bool with_values = !arguments_.keys_only;
   const bool is_collection = kv::IsCollection(entry.type);
   const std::string summary = is_collection ? TypePlaceholder(entry.type) : "";
@@ -71,6 +72,7 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
   if (context_.options.json) {
     std::string line = R"({"key":)";
     transfer::AppendJsonBytes(entry.key, &line);
+    if (entry.key.size() > kv::kMaxKeyBytes) line += R"(,"long_key":true)";
     if (HasNamedType(entry)) {
       absl::StrAppend(&line, R"(,"type":")", kv::NameOf(entry.type), "\"");
     }
@@ -81,13 +83,12 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
     transfer::EndJsonLine(entry.View(), &line);
     out << line;
   } else if (arguments_.nul) {
-    if (!warned_ && (absl::StrContains(entry.key, '\0') ||
-                     (with_values && absl::StrContains(value, '\0')))) {
-      warned_ = true;
-      context_.io.err << "kv739: warning: the output is ambiguous, because key "
-                      << Escape(entry.key)
-                      << " or its value has a NUL byte; use `kv739 export`"
-                      << std::endl;
+    if (absl::StrContains(entry.key, '\0') ||
+        (with_values && absl::StrContains(value, '\0'))) {
+      return client::Fail(
+          KV739_E_INVALID,
+          absl::StrCat("--null cannot print key ", Escape(entry.key),
+                       ", because it or its value has a NUL byte; use --json"));
     }
     out << entry.key << '\0';
     if (with_values) out << value << '\0';
@@ -96,6 +97,7 @@ void KeyPrinter::Print(const kv::ScanPage::Entry& entry) {
     if (with_values) out << '\t' << Escape(value);
     out << '\n';
   }
+  return KV739_OK;
 }
 
 int KeyPrinter::PrintPages(kv::KeyWalk* walk, AfterSlowPage after_slow) {
@@ -113,7 +115,9 @@ int KeyPrinter::PrintPages(kv::KeyWalk* walk, AfterSlowPage after_slow) {
       context_.io.err << "kv739: note: " << kv::AdviceFor(walk->method())
                       << std::endl;
     }
-    for (const kv::ScanPage::Entry& entry : page.entries) Print(entry);
+    for (const kv::ScanPage::Entry& entry : page.entries) {
+      if (const int code = Print(entry)) return code;
+    }
     context_.io.out.flush();
     if (!page.entries.empty()) last_key_ = page.entries.back().key;
     if (slow && after_slow == AfterSlowPage::kStop) break;
@@ -147,7 +151,9 @@ int KeyPrinter::PrintPrefixSorted(kv::KeyWalk* range) {
   }
   std::ranges::sort(rest, {}, &kv::ScanPage::Entry::key);
   rest.resize(std::min<uint64_t>(rest.size(), limit - range->keys()));
-  for (const kv::ScanPage::Entry& entry : rest) Print(entry);
+  for (const kv::ScanPage::Entry& entry : rest) {
+    if (const int failed = Print(entry)) return failed;
+  }
   context_.io.out.flush();
   return KV739_OK;
 }
@@ -173,7 +179,8 @@ int ListRange(Context& context, const ScanArguments& arguments,
       printer.PrintPages(&walk, KeyPrinter::AfterSlowPage::kAdvise);
   const int exit =
       code == KV739_OK ? kOk : context.Fail(ExitOf(code), kv739_last_error());
-  if (walk.more() && walk.keys() > 0 && context.io.out.good()) {
+  if (code != KV739_E_INVALID && walk.more() && walk.keys() > 0 &&
+      context.io.out.good()) {
     context.io.err << "kv739: more keys may follow; continue with --after "
                    << QuotedKey(context, printer.last_key()) << std::endl;
   }
@@ -185,19 +192,13 @@ int Scan(Context& context, const ScanArguments& arguments) {
   if (!client.ok()) return context.FailUsage(client.status());
   KeyPrinter printer(context, *client, arguments);
   const std::string& prefix = arguments.prefix;
-  if (context.io.out_terminal && prefix.size() <= KV739_MAX_KEY) {
-    kv::KeyWalk range =
-        printer.RangeWalk({prefix, kv::PrefixEnd(prefix)}, /*reverse=*/false);
-    const int code = printer.PrintPrefixSorted(&range);
-    if (code == KV739_OK) return kOk;
-    // A cluster that is too old for ranges rejects the first page.
-    if (code != KV739_E_REFUSED || range.keys() > 0) {
-      return context.Fail(ExitOf(code), kv739_last_error());
-    }
-  }
-  kv::KeyWalk scan = printer.ScanWalk(arguments.limit);
+  const bool sorts = context.io.out_terminal;
+  kv::KeyWalk walk = sorts ? printer.RangeWalk({prefix, kv::PrefixEnd(prefix)},
+                                               /*reverse=*/false)
+                           : printer.ScanWalk(arguments.limit);
   const int code =
-      printer.PrintPages(&scan, KeyPrinter::AfterSlowPage::kContinue);
+      sorts ? printer.PrintPrefixSorted(&walk)
+            : printer.PrintPages(&walk, KeyPrinter::AfterSlowPage::kContinue);
   return code == KV739_OK ? kOk
                           : context.Fail(ExitOf(code), kv739_last_error());
 }

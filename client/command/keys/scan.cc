@@ -8,20 +8,21 @@ namespace {
 
 constexpr char kScanHelp[] =
     "Prints one line per key: the key, a tab and the value. Bytes that are not "
-    "text appear as \\xNN. On a terminal, keys are sorted if the cluster has "
-    "feature level 8. Otherwise they are ordered by slot (a hash of the key), "
-    "which is faster; `range` always sorts. Without --consistent, it may "
-    "miss keys that are added or deleted while it runs.";
+    "text appear as \\xNN. On a terminal, keys are sorted. "
+    "Otherwise they are ordered by slot (a hash of the key), "
+    "which is faster; `range` always sorts. It shows one instant, unless "
+    "you pass --loose or --stale.";
 
 }  // namespace
 
 void AddScan(Command* app) {
   auto* const a = app->Keep<ScanArguments>();
-  Command* scan = app->Add(
-      "scan", "List keys and their values", {"kv739 scan users/ --limit 10"},
-      [a](Context& c) {
-        return RunInView(c, a->view, [a](Context& in) { return Scan(in, *a); });
-      });
+  Command* scan =
+      app->Add("scan", "List keys and their values",
+               {"kv739 scan users/ --limit 10"}, [a](Context& c) {
+                 return RunInView(c, a->view, !a->stale,
+                                  [a](Context& in) { return Scan(in, *a); });
+               });
   scan->add_option("PREFIX", a->prefix, "Key prefix (default: all keys)")
       ->check(MayBeEmpty());
   scan->add_flag("-k,--keys-only", a->keys_only, "Omit the values");

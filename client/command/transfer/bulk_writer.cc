@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/time/clock.h"
 #include "client/api/requests.h"
 #include "client/command/base/walk.h"
 #include "kv/collection/members.h"
@@ -42,6 +43,13 @@ void AddElements(const Record& record, absl::Span<const kv::Element> elements,
   all.set_last_id(std::max(
       all.last_id(),
       kv::StreamId::Parse(record.last_id).value_or(kv::StreamId()).Order()));
+}
+
+// The record may have waited for the cluster, or for the rate.
+kv::Millis TimeLeft(const Record& record) {
+  if (record.expires_unix_ms == 0) return record.ttl_ms;
+  const uint64_t now = absl::ToUnixMillis(absl::Now());
+  return std::max(record.expires_unix_ms, now + 1) - now;
 }
 
 size_t BytesOf(const Record& record) {
@@ -99,7 +107,7 @@ bool BulkWriter::WriteElements(const Record& record) {
   while (status.ok() && !skips_collection_) {
     const size_t count = ElementsOfCommit(rest);
     kv::CollectionRun run(
-        record.key, {record.type, creates, record.ttl_ms, random_()},
+        record.key, {record.type, creates, TimeLeft(record), random_()},
         [&](kv::Collection& all) {
           // A collection that expired during the import stays expired.
           const bool exists = run.root().version != 0;
@@ -182,7 +190,8 @@ void BulkWriter::Send(Write* write) {
     auto* own = static_cast<Write*>(context);
     own->writer->Complete(own, code);
   };
-  const Record& record = write->record;
+  Record& record = write->record;
+  record.ttl_ms = TimeLeft(record);
   kv::Request put{
       {kv::Action::kPut, record.key, record.value, kv::PutOptions(record)}};
   if (kv::IsCollection(record.type) || record.long_key) {

@@ -31,8 +31,10 @@ CsvColumn ColumnNamed(absl::string_view text) {
   if (name == "key") return {CsvColumn::kKey, base64};
   if (name == "value") return {CsvColumn::kValue, base64};
   if (name == "version") return {CsvColumn::kVersion};
+  if (lower == "ttl_ms") return {CsvColumn::kTimeToLive};
+  if (lower == "expires_unix_ms") return {CsvColumn::kExpires};
   if (absl::StartsWith(name, "ttl") || absl::StartsWith(name, "expir")) {
-    return {CsvColumn::kTimeToLive};
+    return {CsvColumn::kOtherTime};
   }
   return {CsvColumn::kUnknown};
 }

@@ -14,7 +14,16 @@
 namespace kv739::command::transfer {
 
 struct CsvColumn {
-  enum Kind { kKey, kValue, kVersion, kTimeToLive, kUnnamed, kUnknown };
+  enum Kind {
+    kKey,
+    kValue,
+    kVersion,
+    kTimeToLive,
+    kExpires,
+    kOtherTime,
+    kUnnamed,
+    kUnknown
+  };
   Kind kind = kUnknown;
   bool base64 = false;
 };

@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "client/command/transfer/csv_fields.h"
 #include "client/command/transfer/csv_layout.h"
@@ -44,9 +45,12 @@ bool MayBeEscaped(absl::string_view text) {
 
 class CsvParser final : public Parser {
  public:
-  CsvParser(LineReader* lines, CsvLayout layout,
+  CsvParser(LineReader* lines, CsvLayout layout, bool quoted,
             std::vector<std::string>* notes)
-      : lines_(*lines), layout_(std::move(layout)), notes_(*notes) {}
+      : lines_(*lines),
+        layout_(std::move(layout)),
+        quoted_(quoted),
+        notes_(*notes) {}
 
   absl::StatusOr<bool> Next(Record* record) override {
     while (lines_.Next()) {
@@ -79,7 +83,7 @@ class CsvParser final : public Parser {
   }
   // Programs that write tabs or bars often do not quote.
   bool QuotesMayBeData() const {
-    return absl::StrContains("\t|", layout_.delimiter) &&
+    return !quoted_ && absl::StrContains("\t|", layout_.delimiter) &&
            (layout_.header.empty() || !layout_.header.front().quoted);
   }
   // Both return why the row is bad, or "".
@@ -88,9 +92,9 @@ class CsvParser final : public Parser {
 
   LineReader& lines_;
   const CsvLayout layout_;
+  const bool quoted_;  // as in CsvOptions
   std::vector<std::string>& notes_;
   bool first_row_ = true;
-  bool noted_quotes_ = false;
   std::optional<bool> may_be_escaped_;  // decided at the first backslash
   CsvRow row_;
   std::string text_;
@@ -145,11 +149,12 @@ std::string CsvParser::RowProblem() {
   if (absl::StartsWith(text_, "\xef\xbb\xbf")) {
     return "the row begins with a byte order mark; import files one by one";
   }
-  // Only `"key",` of the last row of an export is there.
+  // The last row of an export is cut off after a comma.
   if (lines_.end().empty() && row_.front().quoted && !row_.back().quoted &&
       row_.back().text.empty() &&
-      layout_.columns.back().kind == CsvColumn::kValue) {
-    return "the input ends before the value; is the file truncated?";
+      (layout_.columns.back().kind == CsvColumn::kValue ||
+       layout_.columns.back().kind == CsvColumn::kExpires)) {
+    return "the input ends before the last field; is the file truncated?";
   }
   if (!layout_.reject_backslashes || !absl::StrContains(text_, '\\')) return "";
   if (!may_be_escaped_) {
@@ -166,7 +171,16 @@ std::string CsvParser::TakeField(size_t i, Record* record) {
   CsvField& field = row_[i];
   if (column.kind != CsvColumn::kKey && column.kind != CsvColumn::kValue) {
     if (IsBlankField(field)) return "";
-    if (column.kind == CsvColumn::kTimeToLive) return kHasTimeToLive;
+    if (column.kind == CsvColumn::kOtherTime) {
+      return "the key has a time to live in an unknown unit; name its column "
+             "ttl_ms or expires_unix_ms, or remove the column";
+    }
+    if (const bool is_date = column.kind == CsvColumn::kExpires;
+        is_date || column.kind == CsvColumn::kTimeToLive) {
+      uint64_t ms = 0;
+      return SetTime(is_date, absl::SimpleAtoi(field.text, &ms) ? ms : 0,
+                     record);
+    }
     if (column.kind != CsvColumn::kUnnamed) return "";
     return absl::StrCat("field ", i + 1, " has no name in the header");
   }
@@ -178,13 +192,11 @@ std::string CsvParser::TakeField(size_t i, Record* record) {
     }
     absl::StripAsciiWhitespace(&field.text);
   }
-  if (field.quoted && QuotesMayBeData() &&
-      !std::exchange(noted_quotes_, true)) {
-    notes_.push_back(absl::StrCat(
-        "line ", record->line, ": removing the quotes around fields such as ",
-        Excerpt(field.text),
-        "; if they are data, as in the list and tabs modes of sqlite3, export "
-        "real CSV (sqlite3 -csv)"));
+  if (field.quoted && QuotesMayBeData()) {
+    return absl::StrCat(
+        "the quotes around field ", i + 1,
+        " may be data; pass --format csv to remove them, or write real CSV "
+        "(sqlite3 -csv) to keep them");
   }
   std::string& bytes =
       column.kind == CsvColumn::kKey ? record->key : record->value;
@@ -203,7 +215,8 @@ absl::StatusOr<std::unique_ptr<Parser>> NewCsvParser(
     std::vector<std::string>* notes) {
   absl::StatusOr<CsvLayout> layout = ReadCsvLayout(lines, options, notes);
   if (!layout.ok()) return layout.status();
-  return std::make_unique<CsvParser>(lines, *std::move(layout), notes);
+  return std::make_unique<CsvParser>(lines, *std::move(layout), options.quoted,
+                                     notes);
 }
 
 }  // namespace kv739::command::transfer

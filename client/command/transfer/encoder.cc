@@ -47,6 +47,16 @@ void AppendCsvField(absl::string_view text, std::string* out) {
 
 constexpr char kLongKeyField[] = R"(,"long_key":true)";
 
+void AppendJsonDate(uint64_t unix_ms, kv::Millis ttl_ms, std::string* out) {
+  if (unix_ms == 0 || ttl_ms == 0) return;
+  absl::StrAppend(out, R"(,"expires_unix_ms":)", unix_ms + ttl_ms);
+}
+
+void EndCsvRow(uint64_t unix_ms, kv::Millis ttl_ms, std::string* out) {
+  if (ttl_ms == 0) return absl::StrAppend(out, ",\"\",\"\"\r\n");
+  absl::StrAppend(out, ",\"", ttl_ms, "\",\"", unix_ms + ttl_ms, "\"\r\n");
+}
+
 bool FitsCsv(absl::string_view bytes) {
   return !absl::StrContains(bytes, '\0') && IsUtf8(bytes);
 }
@@ -69,7 +79,7 @@ void AppendJsonBytes(absl::string_view bytes, std::string* out) {
   out->append(bytes.data() + plain, bytes.size() - plain).push_back('"');
 }
 
-void EndJsonLine(const kv::ItemView& item, std::string* out) {
+void EndJsonLine(const kv::ItemView& item, std::string* out, uint64_t unix_ms) {
   absl::StrAppend(out, R"(,"version":")", item.version, "\"");
   kv::ForEachAttribute(item, [out](kv::Option option, uint64_t number) {
     const kv::OptionRow row = kv::Describe(option);
@@ -77,12 +87,14 @@ void EndJsonLine(const kv::ItemView& item, std::string* out) {
     absl::StrAppend(out, ",\"", row.name,
                     "\":", is_flag ? "true" : absl::AlphaNum(number).Piece());
   });
+  AppendJsonDate(unix_ms, item.ttl_ms, out);
   out->append("}\n");
 }
 
 absl::string_view Encoder::Header() const {
   if (format != Format::kCsv) return "";
-  return base64 ? "key_base64,value_base64\r\n" : "key,value\r\n";
+  return base64 ? "key_base64,value_base64,ttl_ms,expires_unix_ms\r\n"
+                : "key,value,ttl_ms,expires_unix_ms\r\n";
 }
 
 absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
@@ -95,7 +107,7 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
     if (IsLong(key)) out->append(kLongKeyField);
     out->append(R"(,"value":)");
     append(value, out);
-    EndJsonLine(item, out);
+    EndJsonLine(item, out, unix_ms);
   } else if (IsLong(key)) {
     return absl::InvalidArgumentError(
         absl::StrCat("key ", Excerpt(key), " has more than ", kv::kMaxKeyBytes,
@@ -106,12 +118,13 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
         " holds a hash, which CSV cannot express; use --format jsonl"));
   } else if (base64) {
     absl::StrAppend(out, "\"", absl::Base64Escape(key), "\",\"",
-                    absl::Base64Escape(value), "\"\r\n");
+                    absl::Base64Escape(value), "\"");
+    EndCsvRow(unix_ms, item.ttl_ms, out);
   } else if (FitsCsv(key) && FitsCsv(value)) {
     AppendCsvField(key, out);
     out->push_back(',');
     AppendCsvField(value, out);
-    out->append("\r\n");
+    EndCsvRow(unix_ms, item.ttl_ms, out);
   } else {
     return absl::InvalidArgumentError(absl::StrCat(
         FitsCsv(key) ? "the value of key " : "key ", Excerpt(key),
@@ -173,6 +186,7 @@ absl::StatusOr<Encoder::Position> Encoder::AppendElements(
   out->push_back(']');
   if (from.written == 0 && ttl_ms > 0) {
     absl::StrAppend(out, R"(,"ttl_ms":)", ttl_ms);
+    AppendJsonDate(unix_ms, ttl_ms, out);
   }
   if (next.more) {
     out->append(R"(,"more":true)");

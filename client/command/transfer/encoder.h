@@ -19,6 +19,7 @@ struct Encoder {
   Format format = Format::kJsonLines;
   bool base64 = false;      // for every key and value, also if it is text
   size_t prefix_bytes = 0;  // that a namespace adds to each key
+  uint64_t unix_ms = 0;     // when the items had their `ttl_ms`
 
   bool IsLong(absl::string_view key) const {
     return prefix_bytes + key.size() > kv::kMaxKeyBytes;
@@ -26,8 +27,7 @@ struct Encoder {
   // What the file begins with.
   absl::string_view Header() const;
   // INVALID_ARGUMENT, with `out` unchanged, if CSV without base64 cannot hold
-  // the bytes. CSV omits `ttl_ms`, which is 0 if the key does not expire. It
-  // rejects an item with any other attribute.
+  // the bytes. It also rejects a hash and a long key.
   absl::Status Append(absl::string_view key, const kv::ItemView& item,
                       std::string* out) const;
 
@@ -51,8 +51,10 @@ struct Encoder {
 
 // A JSON string, or {"base64":"..."} if the bytes are not UTF-8.
 void AppendJsonBytes(absl::string_view bytes, std::string* out);
-// The fields after the value, and the end of the line.
-void EndJsonLine(const kv::ItemView& item, std::string* out);
+// The fields after the value, and the end of the line. With `unix_ms`, a key
+// that expires also gets its date.
+void EndJsonLine(const kv::ItemView& item, std::string* out,
+                 uint64_t unix_ms = 0);
 
 }  // namespace kv739::command::transfer
 

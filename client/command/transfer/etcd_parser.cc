@@ -168,7 +168,11 @@ void EtcdParser::ReadEntry() {
   }
   if (HasLease(entry)) {
     record.ttl_ms = options_.lease_ttl_ms;
-    if (record.ttl_ms == 0) record.omission = Omission::kLease;
+    if (record.ttl_ms == 0 && !record.bad()) {
+      record.problem =
+          "the key has a lease, whose time to live is not in the input; choose "
+          "one with --lease-ttl TIME";
+    }
   }
   ++document_.entries;
   document_.has_value = document_.has_value || entry.contains("value");
@@ -187,7 +191,7 @@ void EtcdParser::CheckDocument() {
         "with `jq 'del(.more, .count)'`"));
   }
   if (!Holding() || document_.entries == 0) return;
-  // Leased keys are harmless if they are left out.
+  // Leased keys are harmless if they are not written.
   if (document_.has_unleased || options_.lease_ttl_ms > 0)
     json_.Fail(kKeysOnly);
 }

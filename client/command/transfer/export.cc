@@ -9,11 +9,10 @@ namespace {
 
 constexpr char kExportHelp[] =
     "Writes the data to standard output and the count to standard error. "
-    "Without --consistent or --from, a key that changes during the export may "
-    "have its old or new value. JSON lines include the time to live that is "
-    "left; CSV omits "
-    "it, with a warning. "
-    "The output is complete only if the exit status is 0. With "
+    "The export shows one instant, unless you pass --loose or --stale. "
+    "It has the date at which each key expires. "
+    "The output is complete only if the exit status is 0; otherwise its last "
+    "line makes an import fail. With "
     "--stale, the status is 4 if the server lacks some slots. --timeout "
     "applies to each page of keys (default: 30 s).";
 

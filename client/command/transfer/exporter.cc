@@ -7,11 +7,14 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
+#include "client/command/base/interrupt.h"
 #include "client/command/base/progress.h"
 #include "client/command/base/walk.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer/transfer.h"
 #include "kv/base/types.h"
+#include "kv/request/view.h"
 #include "kv/text/text.h"
 #include "kv739/v1/kv.pb.h"
 #include "proto/item_codec.h"
@@ -21,9 +24,11 @@ namespace {
 
 class Exporter {
  public:
-  Exporter(Context* context, const ExportArguments& arguments)
+  Exporter(Context* context, const ExportArguments& arguments,
+           Interrupt* interrupt)
       : context_(*context),
         arguments_(arguments),
+        interrupt_(*interrupt),
         encoder_{arguments.format == "csv" ? transfer::Format::kCsv
                                            : transfer::Format::kJsonLines,
                  arguments.base64},
@@ -38,12 +43,16 @@ class Exporter {
     std::string message;
   };
 
+  bool in_view() const {
+    return !arguments_.stale && arguments_.view.consistent.value_or(true);
+  }
   void FindPrefix();
   void ScanCluster();
   void ScanServer(Context& connection, ClusterClient* client,
                   const std::string& address);
   void ConnectAndScanServer();
   // These return false if the export cannot continue.
+  bool FindDateOfView(kv739_client* view, int timeout_ms);
   bool Add(absl::string_view key, const kv::ItemView& item);
   bool WritePage(uint32_t next_slot);
   bool AddCollection(kv739_client* client, int timeout_ms,
@@ -54,11 +63,11 @@ class Exporter {
 
   Context& context_;
   const ExportArguments& arguments_;
+  Interrupt& interrupt_;
   transfer::Encoder encoder_;
   ProgressLine progress_;
   std::string page_;  // encoded, and not written yet
   uint64_t keys_ = 0;
-  uint64_t ttls_lost_ = 0;  // keys whose time to live the format omits
   std::optional<Failure> failure_;
   // Slots that the one server does not serve: first and last of each range.
   std::vector<std::pair<uint32_t, uint32_t>> missing_;
@@ -68,6 +77,7 @@ class Exporter {
 };
 
 int Exporter::Run() {
+  encoder_.unix_ms = absl::ToUnixMillis(absl::Now());
   if (arguments_.stale) {
     ConnectAndScanServer();
   } else {
@@ -75,6 +85,7 @@ int Exporter::Run() {
   }
   progress_.Clear();
   if (!context_.io.out.good()) return kUnwritten;  // Context::Finish() says why
+  if (interrupt_.signal() != 0) return kSignaled + interrupt_.signal();
   if (failure_) {
     return context_.Fail(
         failure_->exit,
@@ -92,8 +103,6 @@ bool Exporter::Add(absl::string_view key, const kv::ItemView& item) {
     return false;
   }
   ++keys_;
-  if (item.ttl_ms > 0 && encoder_.format == transfer::Format::kCsv)
-    ++ttls_lost_;
   return true;
 }
 
@@ -104,7 +113,22 @@ bool Exporter::WritePage(uint32_t next_slot) {
     progress_.Show(absl::StrFormat("exporting: %d keys, %d %%", keys_,
                                    next_slot * 100 / kv::kSlotCount));
   }
-  return context_.io.out.good();
+  return context_.io.out.good() && !interrupt_.Arrived();
+}
+
+// The times to live of a view are those of its instant.
+bool Exporter::FindDateOfView(kv739_client* view, int timeout_ms) {
+  kv::Request question = kv::ViewRequest({});
+  question.options.Set(kv::Option::kView, arguments_.view.token);
+  question.wait_ms = 0;
+  kv::Result age;
+  if (const int code =
+          client::Execute(view, std::move(question), timeout_ms, &age)) {
+    failure_ = {ExitOf(code), kv739_last_error()};
+    return false;
+  }
+  encoder_.unix_ms = absl::ToUnixMillis(absl::Now()) - age.version;
+  return true;
 }
 
 bool Exporter::AddCollection(kv739_client* client, int timeout_ms,
@@ -128,8 +152,13 @@ bool Exporter::AddCollection(kv739_client* client, int timeout_ms,
       failure_ = {ExitOf(code), kv739_last_error()};
       return false;
     }
-    // Deleted or replaced since the scan.
-    if (run.root().version == 0 || run.root().type != entry.type) return true;
+    if (run.root().version == 0 && position.written == 0) return true;
+    if (run.root().version == 0 || run.root().type != entry.type) {
+      failure_ = {kNo, absl::StrCat("key ", transfer::Excerpt(entry.key),
+                                    " was deleted or replaced while it was "
+                                    "read; export without --loose")};
+      return false;
+    }
     status.Update(next.status());
     if (!status.ok()) {
       failure_ = {absl::IsInvalidArgument(status) ? kUsage : kUnreachable,
@@ -165,6 +194,8 @@ void Exporter::ScanCluster() {
   if (!context_.key_namespace().empty()) FindPrefix();
   const auto timeout_ms = static_cast<int>(
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
+  if (arguments_.view.token != 0 && !FindDateOfView(*client, timeout_ms))
+    return;
   kv::KeyWalk walk(
       kv::KeyWalk::Kind::kList,
       WithLongKeys(kv::ScanPageRequest({.prefix = arguments_.prefix})));
@@ -176,6 +207,7 @@ void Exporter::ScanCluster() {
       failure_ = {ExitOf(code), kv739_last_error()};
       return;
     }
+    if (!in_view()) encoder_.unix_ms = absl::ToUnixMillis(absl::Now());
     for (const kv::ScanPage::Entry& entry : page.entries) {
       if (kv::IsCollection(entry.type)
               ? !AddCollection(*client, timeout_ms, entry, page.next_slot)
@@ -240,6 +272,7 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
                   absl::StrCat(address, ": ", status.message())};
       return;
     }
+    encoder_.unix_ms = absl::ToUnixMillis(absl::Now());
     for (v1::ScanResponse::Entry& entry : *page.mutable_entries()) {
       if (!entry.collection().empty()) {
         ++collections_left_out_;
@@ -276,20 +309,17 @@ void Exporter::Summarize() const {
     nlohmann::ordered_json json = {{"exported", keys_},
                                    {"stale", arguments_.stale},
                                    {"missing_slots", MissingSlots()}};
-    if (ttls_lost_ > 0) json["ttls_omitted"] = ttls_lost_;
     if (collections_left_out_ > 0) {
       json["collections_omitted"] = collections_left_out_;
     }
     err << json << std::endl;
     return;
   }
-  WarnOfOmittedTtls(context_, ttls_lost_);
   err << "exported " << Count(keys_, "key")
       << (arguments_.stale
               ? " from one server; the latest writes may be missing"
-          : arguments_.view.wanted()
-              ? " as of one instant"
-              : "; this is a scan, not a snapshot of one instant")
+          : in_view() ? " as of one instant"
+                      : "")
       << std::endl;
   if (collections_left_out_ > 0) {
     context_.Fail(
@@ -309,17 +339,19 @@ void Exporter::Summarize() const {
 
 }  // namespace
 
-void WarnOfOmittedTtls(const Context& context, uint64_t keys) {
-  if (keys == 0) return;
-  context.io.err
-      << "kv739: warning: CSV omits the time to live of " << Count(keys, "key")
-      << ", which would never expire after an import; use --format jsonl"
-      << std::endl;
+void EndFailedExport(const Context& context) {
+  if (context.io.out_terminal) return;
+  context.io.out << transfer::kFailedExportLine << std::endl;
 }
 
 int Export(Context& context, const ExportArguments& arguments) {
-  return RunInView(context, arguments.view,
-                   [&](Context& in) { return Exporter(&in, arguments).Run(); });
+  std::optional<Interrupt> interrupt;
+  const int exit =
+      RunInView(context, arguments.view, !arguments.stale, [&](Context& in) {
+        return Exporter(&in, arguments, &interrupt.emplace()).Run();
+      });
+  if (exit != kOk) EndFailedExport(context);
+  return interrupt && interrupt->signal() != 0 ? interrupt->Abort() : exit;
 }
 
 }  // namespace kv739::command

@@ -17,8 +17,9 @@ constexpr char kImportHelp[] =
     "redis://[USER@]HOST[:PORT][/DATABASE] (rediss:// for TLS). A file or a "
     "Redis is validated before the first "
     "write. A pipe is imported up to its first bad line. Lines with the same "
-    "key are written in order, and keys get new versions. A time to live "
-    "(ttl_ms) counts from the import. An import is not atomic, but you can run "
+    "key are written in order, and keys get new versions. Keys expire at their "
+    "date (expires_unix_ms); without one, ttl_ms counts from the import. An "
+    "import is not atomic, but you can run "
     "it again after a failure. --timeout applies to each write and each reply "
     "of Redis (default: 30 s).";
 
@@ -36,7 +37,7 @@ void AddEtcdOptions(CLI::App* verb, ImportArguments* a) {
   verb->add_option_function<std::string>(
           "--lease-ttl", set_ttl,
           "etcd: time to live of keys with a lease, such as 1h (default: "
-          "leave them out)")
+          "they are bad keys)")
       ->type_name("TIME");
   verb->add_flag("--allow-empty", a->allow_empty,
                  "etcd: accept an input whose values are all empty");
@@ -83,8 +84,14 @@ void AddImportOptions(CLI::App* verb, ImportArguments* a) {
   verb->add_flag("--dry-run", a->dry_run,
                  "Only validate the input; needs no cluster");
   verb->add_option("--min-keys", a->min_keys,
-                   "Fail if the input has fewer keys to import")
+                   "Fail if the input has fewer keys (default: 1)")
       ->check(WholeNumber());
+  verb->add_option_function<std::string>(
+          "--ttl",
+          [a](const std::string& word) { a->ttl_as_then = word == "as-then"; },
+          "Keys expire at their original date (default), or get the time that "
+          "they had left at the export")
+      ->check(CLI::IsMember({"original", "as-then"}));
   verb->add_option("--skip-bad", a->skip_bad,
                    "Write bad lines or keys to FILE and import the rest")
       ->type_name("FILE");

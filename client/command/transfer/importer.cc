@@ -17,13 +17,15 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/hash/hash.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "client/command/base/progress.h"
 #include "client/command/transfer/bulk_writer.h"
 #include "client/command/transfer/encoder.h"
-#include "client/command/transfer/omissions.h"
 #include "client/command/transfer/record_reader.h"
 #include "client/command/transfer/redis/redis_source.h"
 #include "client/command/transfer/transfer.h"
@@ -38,12 +40,15 @@
 namespace kv739::command {
 namespace {
 
+// Up to this many different keys, an import notices all that repeat.
+constexpr size_t kMaxRememberedKeys = 900'000;
+
 // What one pass over the input has found.
 struct InputCounts {
   uint64_t valid = 0;
   uint64_t filtered = 0;  // without the prefix
   uint64_t bad = 0;
-  transfer::Omissions omitted;
+  uint64_t vanished = 0;
 
   bool operator==(const InputCounts&) const = default;
 };
@@ -51,6 +56,7 @@ struct InputCounts {
 transfer::ReadOptions ReadOptionsOf(const ImportArguments& arguments) {
   transfer::ReadOptions options;
   options.csv.header = !arguments.no_header;
+  options.csv.quoted = arguments.format == "csv";
   if (!arguments.delimiter.empty()) {
     options.csv.delimiter =
         arguments.delimiter == "tab" ? '\t' : arguments.delimiter.front();
@@ -148,6 +154,9 @@ class Importer {
   // Counts the record, and returns whether it is to be written.
   absl::StatusOr<bool> Classify(transfer::Record* record,
                                 absl::string_view text);
+  // Makes `ttl_ms` the time that is left, and returns false if none is.
+  bool SetTimeLeft(transfer::Record* record) const;
+  void CountRepetition(const std::string& key);
   // Why the target cannot take a record that is otherwise valid, or "".
   std::string TargetProblem(const transfer::Record& record);
   // A collection of a Redis is skipped whole if any part is bad. Gives its
@@ -156,10 +165,8 @@ class Importer {
   // The records of a collection must follow each other, and be complete.
   std::string SequenceProblem(const transfer::Record& record);
   absl::Status SkipBad(const transfer::Record& record, absl::string_view text);
-  // A list, set, sorted set or stream of a Redis.
-  bool MayLeaveOut(const transfer::Record& record) const {
-    return redis_ && record.type > kv::ValueType::kLargeHash;
-  }
+  // Of the collection that `expected_` awaits.
+  absl::Status SkipMissingRest();
   // A Redis may change between the passes, so the last one counts. Of a file,
   // the first one does.
   bool PassCounts() const { return redis_ ? checked_ || !writer_ : !checked_; }
@@ -184,6 +191,7 @@ class Importer {
   ProgressLine progress_;
   std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
   kv739::redis::Database database_ = 0;             // that gets the keys
+  bool checks_first_ = false;                       // in a pass of its own
   bool is_etcd_ = false;
   bool has_lines_ = false;
   size_t notes_shown_ = 0;
@@ -203,16 +211,18 @@ class Importer {
   // The problems of those with several records, by key.
   std::map<std::string, std::string> bad_collections_;
   transfer::WriteCounts written_;
+  // Of the last pass.
+  uint64_t expired_ = 0;
+  bool is_expired_ = false;  // the current key
+  uint64_t repeated_ = 0;
+  absl::flat_hash_set<size_t> key_hashes_;
 };
 
 int Importer::Run() {
   if (const absl::Status status = Open(); !status.ok()) {
     return context_.FailUsage(status);
   }
-  absl::Status input = CheckAndWrite();
-  if (input.ok() && read_.bad > 0 && read_.valid + read_.filtered == 0) {
-    input = InputError("nothing can be imported, because all of it is bad");
-  }
+  const absl::Status input = CheckAndWrite();
   transfer::WriteFailure failure;
   if (writer_) {
     failure = writer_->Finish();
@@ -326,9 +336,11 @@ absl::Status Importer::CheckAndWrite() {
   if (!writer_) return Pass(nullptr);
   const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
   if (start == std::streampos(-1)) return Pass(&*writer_);
+  checks_first_ = true;
   absl::Status status = Pass(nullptr);
   if (!status.ok()) return status;
   checked_ = std::exchange(read_, {});
+  expired_ = 0;
   if (!redis_) {
     in_->clear();
     checked_bytes_ = static_cast<uint64_t>(in_->tellg() - start);
@@ -373,25 +385,15 @@ absl::Status Importer::Pass(transfer::BulkWriter* writer) {
     return {redis_ ? status.code() : absl::StatusCode::kInvalidArgument,
             absl::StrCat(name_, ": ", status.message())};
   }
-  if (const auto open = std::exchange(expected_, std::nullopt)) {
-    const std::string problem =
-        absl::StrCat("the input ends inside the collection ",
-                     transfer::Excerpt(std::get<0>(*open)),
-                     "; the rest is missing or bad, or the key was deleted "
-                     "while it was read");
-    if (!redis_ && arguments_.skip_bad.empty()) {
-      return InputError(
-          absl::StrCat(problem, ". --skip-bad imports the part that is there"));
-    }
-    if (PassCounts()) ShowNote(problem);
-  }
+  if (absl::Status status = SkipMissingRest(); !status.ok()) return status;
   if (checked_ && !redis_ && *checked_ != read_) {
     return InputError("the file has changed during the import");
   }
   if (read_.valid < arguments_.min_keys) {
-    return InputError(absl::StrCat("found ", Count(read_.valid, "key"),
-                                   " to import, but --min-keys is ",
-                                   arguments_.min_keys));
+    return InputError(absl::StrCat(
+        "found ", Count(read_.valid, "key"), " to import, but --min-keys is ",
+        arguments_.min_keys,
+        arguments_.min_keys == 1 ? "; pass --min-keys 0 to accept that" : ""));
   }
   if (!bad_lines_.is_open() || !PassCounts()) return absl::OkStatus();
   bad_lines_.close();
@@ -418,29 +420,66 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     ++read_.filtered;
     return false;
   }
-  if (record->omission != transfer::Omission::kNone) {
-    read_.omitted.Add(*record);
+  if (record->vanished) {
+    ++read_.vanished;
     return false;
   }
+  if (record->offset == 0) is_expired_ = !SetTimeLeft(record);
   if (!record->bad()) record->problem = TargetProblem(*record);
   if (redis_ && ContinuesBadCollection(record)) return false;
-  if (!record->bad()) record->problem = SequenceProblem(*record);
-  // Only a string or a hash stops an import from Redis, as in 0.3.0, unless a
-  // part of the key has already been written.
-  if (record->bad() && MayLeaveOut(*record) &&
-      (record->offset == 0 || !checked_)) {
-    record->omission = transfer::Omission::kOtherType;
-    record->other_type = kv::NameOf(record->type);
-    read_.omitted.Add(*record);
-    return false;
+  if (!record->bad() && record->offset == 0) {
+    if (absl::Status s = SkipMissingRest(); !s.ok()) return s;
   }
+  if (!record->bad()) record->problem = SequenceProblem(*record);
   if (record->bad()) {
     if (absl::Status s = SkipBad(*record, text); !s.ok()) return s;
     return false;
   }
-  if (record->offset == 0) ++read_.valid;
+  if (record->offset == 0) {
+    ++read_.valid;
+    expired_ += is_expired_ ? 1 : 0;
+    if (!is_expired_) CountRepetition(record->key);
+  }
   record->long_key = prefix_.size() + record->key.size() > kv::kMaxKeyBytes;
-  return true;
+  return !is_expired_;
+}
+
+bool Importer::SetTimeLeft(transfer::Record* record) const {
+  const uint64_t date = record->expires_unix_ms;
+  if (date == 0 || record->bad()) return true;
+  if (arguments_.ttl_as_then) {
+    record->expires_unix_ms = 0;
+    if (record->ttl_ms == 0) record->problem = "--ttl as-then needs 'ttl_ms'";
+    return true;
+  }
+  const uint64_t now = absl::ToUnixMillis(absl::Now());
+  record->ttl_ms = std::max(date, now + 1) - now;
+  if (record->ttl_ms > kv::kMaxTtl) {
+    record->problem = "'expires_unix_ms' is more than 10 years from now";
+  }
+  return date > now;
+}
+
+void Importer::CountRepetition(const std::string& key) {
+  // Only the last pass counts, and a Redis has each key once.
+  if (redis_ || (!checked_ && checks_first_) ||
+      key_hashes_.size() > kMaxRememberedKeys) {
+    return;
+  }
+  if (!key_hashes_.insert(absl::HashOf(key)).second) ++repeated_;
+}
+
+absl::Status Importer::SkipMissingRest() {
+  const auto open = std::exchange(expected_, std::nullopt);
+  if (!open) return absl::OkStatus();
+  const std::string problem =
+      absl::StrCat("the collection ", transfer::Excerpt(std::get<0>(*open)),
+                   " ends early; the rest is missing or bad");
+  if (arguments_.skip_bad.empty()) {
+    return InputError(problem + ". --skip-bad imports the part that is there");
+  }
+  if (PassCounts()) ShowNote(problem);
+  return absl::OkStatus();
 }
 
 std::string Importer::TargetProblem(const transfer::Record& record) {
@@ -504,11 +543,6 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
     }
     return "the preceding elements of this collection are missing";
   }
-  if (expected && record.offset == 0 && PassCounts()) {
-    ShowNote(absl::StrCat(
-        "the collection ", transfer::Excerpt(std::get<0>(*expected)),
-        " ends early; the rest is bad, or it was deleted meanwhile"));
-  }
   if (record.type == kv::ValueType::kStream) {
     if (record.offset == 0) last_id_ = {};
     if (record.offset == 0) groups_.clear();
@@ -525,11 +559,10 @@ std::string Importer::SequenceProblem(const transfer::Record& record) {
       }
     }
     for (const auto& [name, is_defined] : groups_) {
-      if (is_defined || record.more || !PassCounts()) continue;
-      ShowNote(absl::StrCat("the stream ", transfer::Excerpt(record.key),
-                            " has no \"group\" element for its group ",
-                            transfer::Excerpt(name),
-                            ", which therefore starts at 0-0; check the name"));
+      if (is_defined || record.more) continue;
+      if (record.offset > 0) expected_ = expected;
+      return "the stream has no \"group\" element for its group " +
+             transfer::Excerpt(name);
     }
   } else if (kv::IsCollection(record.type) && record.offset == 0 &&
              record.elements.empty()) {
@@ -583,34 +616,31 @@ void Importer::PrintJson(bool complete) const {
       {"valid", counts().valid},       {"filtered", counts().filtered},
       {"bad", counts().bad},           {"written", written_.written},
       {"existing", written_.existing}, {"failed", written_.failed},
-      {"unknown", written_.unknown}};
-  const transfer::Omissions& omitted = counts().omitted;
-  if (is_etcd_) json["leased"] = omitted.leased.count;
-  if (redis_) {
-    json["vanished"] = omitted.vanished;
-    json["other_types"] = nlohmann::ordered_json::object();
-    for (const auto& [type, keys] : omitted.other_types) {
-      json["other_types"][type] = keys.count;
-    }
-  }
+      {"unknown", written_.unknown},   {"expired", expired_},
+      {"repeated", repeated_}};
+  if (redis_) json["vanished"] = read_.vanished;
   context_.Print(json);
 }
 
 void Importer::Summarize(bool complete) const {
   if (context_.options.json) return PrintJson(complete);
-  if (complete) {
-    for (const std::string& line : read_.omitted.Describe()) {
-      context_.io.err << "kv739: " << name_ << ": " << line << std::endl;
-    }
-  }
+  // With --if-absent, the cluster has rejected the lines that repeat a key.
+  const uint64_t replaced = arguments_.if_absent && writer_ ? 0 : repeated_;
+  const char* noun = key_hashes_.size() > kMaxRememberedKeys ? "record" : "key";
   std::string text;
   if (!complete) {
     text =
         absl::StrCat("stopped: ", Count(written_.written, "key"), " written");
   } else if (arguments_.dry_run) {
-    text = absl::StrCat("dry run: ", Count(read_.valid, "key"), " to import");
+    text = absl::StrCat(
+        "dry run: ", Count(read_.valid - expired_ - replaced, noun),
+        " to import");
   } else {
-    text = "imported " + Count(written_.written, "key");
+    text = "imported " + Count(written_.written - replaced, noun);
+  }
+  if (complete && replaced > 0) {
+    absl::StrAppend(&text, ", ", Count(replaced, "more line"),
+                    " with the same keys");
   }
   const auto add = [&text](uint64_t count, absl::string_view what) {
     if (count > 0) absl::StrAppend(&text, ", ", count, " ", what);
@@ -619,7 +649,7 @@ void Importer::Summarize(bool complete) const {
   add(written_.failed, "failed");
   add(written_.unknown, "with an unknown outcome");
   if (complete) add(read_.filtered, "without the prefix");
-  if (complete) add(read_.omitted.total(), "left out");
+  if (complete) add(expired_ + read_.vanished, "expired or deleted");
   if (const uint64_t bad = counts().bad;
       bad > 0 && !arguments_.skip_bad.empty() && (checked_ || PassCounts())) {
     absl::StrAppend(&text, ", ",

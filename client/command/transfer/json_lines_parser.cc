@@ -1,7 +1,7 @@
 // JSON lines: one object a line, with `key` and `value`. Each of the two is a
-// string or {"base64": "..."}. A key that expires also has `ttl_ms`, and
-// one that holds a hash has `hash`. A collection has `type` and `elements`
-// instead of `value` (docs/guides/export.md).
+// string or {"base64": "..."}. A key that expires also has `ttl_ms` or
+// `expires_unix_ms`, and one that holds a hash has `hash`. A collection has
+// `type` and `elements` instead of `value` (docs/guides/export.md).
 #include <algorithm>
 #include <bitset>
 #include <charconv>
@@ -35,9 +35,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
  public:
   explicit ObjectHandler(Record* record) : record_(record) {}
 
-  bool null() override {
-    return (depth_ == 1 && field_ == kTimeToLive) || Number();
-  }
+  bool null() override { return (depth_ == 1 && IsTime()) || Number(); }
   bool boolean(bool value) override {
     if (!IsFlag() || depth_ != 1) return Unexpected();
     if (field_ == kHash) {
@@ -53,7 +51,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
       record_->offset = value;
       return true;
     }
-    return field_ == kTimeToLive ? TimeToLive(value) : Number();
+    return IsTime() ? Time(value) : Number();
   }
   bool number_float(number_float_t /*value*/,
                     const string_t& /*text*/) override {
@@ -73,8 +71,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   }
 
   bool string(string_t& text) override {
-    if (uint64_t ms = 0; field_ == kTimeToLive && absl::SimpleAtoi(text, &ms)) {
-      return TimeToLive(ms);
+    if (uint64_t ms = 0; IsTime() && absl::SimpleAtoi(text, &ms)) {
+      return Time(ms);
     }
     if (field_ == kType) {
       const std::optional<kv::ValueType> type = kv::CollectionTypeNamed(text);
@@ -125,9 +123,9 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
           "; Consul and etcd encode their values, so import the unchanged "
           "output of `consul kv export` or `etcdctl get -w json`"));
     }
-    return Reject(absl::StrCat(
-        "unknown field ", Excerpt(name),
-        "; expected 'key', 'value', 'version', 'ttl_ms' and 'hash'"));
+    return Reject(absl::StrCat("unknown field ", Excerpt(name),
+                               "; expected 'key', 'value', 'version', "
+                               "'ttl_ms', 'expires_unix_ms' and 'hash'"));
   }
 
   bool end_object() override {
@@ -172,6 +170,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     kVersion,
     kVersionString,
     kTimeToLive,
+    kExpires,
     kHash,
     kLongKey,
     kType,
@@ -182,8 +181,10 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     kFieldCount
   };
   static constexpr absl::string_view kNames[] = {
-      "key",      "value", "version",  "version_string", "ttl_ms", "hash",
-      "long_key", "type",  "elements", "offset",         "more",   "last_id"};
+      "key",    "value",           "version", "version_string",
+      "ttl_ms", "expires_unix_ms", "hash",    "long_key",
+      "type",   "elements",        "offset",  "more",
+      "last_id"};
 
   // Where the current field goes, if it is the key or the value.
   std::string* Bytes() const {
@@ -200,9 +201,10 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     return field_ == kHash || field_ == kLongKey || field_ == kMore;
   }
   bool Number() { return (depth_ == 1 && IsVersion()) || Unexpected(); }
-  bool TimeToLive(uint64_t ms) {
-    record_->ttl_ms = ms;
-    return (ms > 0 && ms <= kv::kMaxTtl) || Unexpected();
+  bool IsTime() const { return field_ == kTimeToLive || field_ == kExpires; }
+  bool Time(uint64_t ms) {
+    std::string problem = SetTime(field_ == kExpires, ms, record_);
+    return problem.empty() || Reject(std::move(problem));
   }
   bool Unexpected() {
     if (depth_ == 0) return Reject(kOneObjectPerLine);
@@ -218,10 +220,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     }
     if (field_ == kOffset) return Reject("'offset' must be a whole number");
     if (field_ == kLastId) return Reject("'last_id' must be a stream's id");
-    if (field_ == kTimeToLive) {
-      return Reject(absl::StrCat("'ttl_ms' must be a whole number from 1 to ",
-                                 kv::kMaxTtl, " (10 years), or null"));
-    }
+    if (IsTime()) return Time(0);
     return Reject(absl::StrCat(
         "'", kNames[field_], "' must be a string",
         IsVersion() ? " or a number" : R"( or {"base64": "..."})"));

@@ -19,10 +19,11 @@ namespace kv739::command::transfer {
 struct CsvOptions {
   std::optional<char> delimiter;  // detected if not given
   bool header = true;             // false: two columns, key and value
+  bool quoted = false;            // quotes are CSV's, whatever the delimiter is
 };
 
 struct EtcdOptions {
-  uint64_t lease_ttl_ms = 0;  // for keys with a lease; 0: they are omitted
+  uint64_t lease_ttl_ms = 0;  // for keys with a lease; 0: they are bad
   bool allow_empty = false;   // accept an input in which no key has a value
 };
 
@@ -50,11 +51,6 @@ std::unique_ptr<Parser> NewEtcdParser(LineReader* input,
 bool LooksLikeConsul(absl::string_view beginning);
 std::unique_ptr<Parser> NewConsulParser(LineReader* input,
                                         std::vector<std::string>* notes);
-
-inline constexpr char kHasTimeToLive[] =
-    "the key has a time to live, which is not imported from CSV; use JSON "
-    "lines "
-    "with 'ttl_ms', or remove the column to import the key without expiry";
 
 // Why this is not text; empty if it is.
 absl::string_view TextProblem(absl::string_view text);

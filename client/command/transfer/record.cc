@@ -35,6 +35,20 @@ std::string SizeProblem(const Record& record, size_t value_size) {
   return "";
 }
 
+std::string SetTime(bool is_date, uint64_t ms, Record* record) {
+  // In 2001. A smaller number is in seconds, and would count as expired.
+  constexpr uint64_t kEarliestUnixMs = 1'000'000'000'000;
+  (is_date ? record->expires_unix_ms : record->ttl_ms) = ms;
+  if (is_date) {
+    return ms >= kEarliestUnixMs
+               ? ""
+               : "'expires_unix_ms' must be a date in milliseconds since 1970";
+  }
+  if (ms > 0 && ms <= kv::kMaxTtl) return "";
+  return absl::StrCat("'ttl_ms' must be a whole number from 1 to ", kv::kMaxTtl,
+                      " (10 years)");
+}
+
 std::string Excerpt(absl::string_view bytes) {
   constexpr size_t kShown = 60;
   return absl::StrCat("'", Escape(bytes.substr(0, kShown)),

@@ -16,18 +16,19 @@ namespace kv739::command::transfer {
 // The last two are only read.
 enum class Format { kJsonLines, kCsv, kEtcd, kConsul };
 
-// Why a key of another store is left out, although it is not an error.
-enum class Omission { kNone, kLease, kOtherType, kVanished };
+// The last line of an export that failed, in every format.
+inline constexpr absl::string_view kFailedExportLine =
+    R"({"error":"this export is incomplete"})";
 
 // A line of JSON, a row of CSV, or a key of another store. It has no version
 // and no `expiry`.
 struct Record : kv::Item {
   uint64_t line = 0;  // where it begins, from 1; 0 for other stores
   std::string key;
-  std::string problem;  // why it cannot be imported
-  Omission omission = Omission::kNone;
-  std::string other_type;  // with kOtherType
-  bool long_key = false;   // the key may have more than 256 bytes
+  std::string problem;           // why it cannot be imported
+  uint64_t expires_unix_ms = 0;  // 0: only `ttl_ms` counts
+  bool vanished = false;  // from its Redis, so there is nothing to import
+  bool long_key = false;  // the key may have more than 256 bytes
   // A collection has these instead of a value, in one record or several.
   std::vector<kv::Element> elements;
   uint64_t offset = 0;  // elements in the earlier records
@@ -41,6 +42,9 @@ struct Record : kv::Item {
 
 // Why it cannot be stored with a value of this size; empty if it can.
 std::string SizeProblem(const Record& record, size_t value_size);
+
+// Sets `expires_unix_ms` or `ttl_ms`. Returns why the number is invalid, or "".
+std::string SetTime(bool is_date, uint64_t ms, Record* record);
 
 // In quotes, escaped and shortened, for messages.
 std::string Excerpt(absl::string_view bytes);

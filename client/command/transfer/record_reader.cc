@@ -53,10 +53,7 @@ RecordReader::RecordReader(std::istream* in, const ReadOptions& options)
     return;
   }
   do {
-    if (!lines_.Next()) {
-      if (lines_.status().ok()) notes_.emplace_back("the input is empty");
-      return;
-    }
+    if (!lines_.Next()) return;
   } while (!lines_.too_long() &&
            absl::StripAsciiWhitespace(lines_.text()).empty());
   lines_.Unread();
@@ -76,6 +73,13 @@ bool RecordReader::Next(Record* record) {
   const absl::StatusOr<bool> found = parser_->Next(record);
   if (!found.value_or(false)) {
     status_ = found.status();
+    parser_ = nullptr;
+    return false;
+  }
+  if (record->bad() && parser_->text() == kFailedExportLine) {
+    status_ = ErrorAt(record->line,
+                      "the export that wrote this input is incomplete; repeat "
+                      "it, or remove this line to import the keys that it has");
     parser_ = nullptr;
     return false;
   }

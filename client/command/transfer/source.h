@@ -14,8 +14,9 @@ class Source {
  public:
   virtual ~Source() = default;
 
-  // The next record, which is omitted, bad, or within the limits of keys and
-  // values. False at the end of the input, or after an error: see status().
+  // The next record, which has vanished, is bad, or is within the limits of
+  // keys and values. False at the end of the input, or after an error: see
+  // status().
   virtual bool Next(Record* record) = 0;
   // The last record as it is in the input, if that has lines.
   virtual absl::string_view text() const { return ""; }

@@ -25,8 +25,8 @@ struct ExportArguments {
   ViewArguments view;
 };
 int Export(Context& context, const ExportArguments& arguments);
-// Of the keys with a time to live in a CSV export, if there are any.
-void WarnOfOmittedTtls(const Context& context, uint64_t keys);
+// Writes the line that keeps an import from accepting the output.
+void EndFailedExport(const Context& context);
 
 struct ImportArguments {
   std::string file;       // "-": standard input; or the URL of a Redis
@@ -37,9 +37,10 @@ struct ImportArguments {
   bool if_absent = false;
   int64_t rate = 0;  // 0: unlimited
   bool dry_run = false;
-  uint64_t min_keys = 0;
+  uint64_t min_keys = 1;
+  bool ttl_as_then = false;  // `ttl_ms` counts, and not the date
   std::string skip_bad;      // the file for bad lines; empty: they are errors
-  int64_t lease_ttl_ms = 0;  // 0: etcd's keys with a lease are left out
+  int64_t lease_ttl_ms = 0;  // 0: etcd's keys with a lease are bad
   bool allow_empty = false;  // all values of etcd may be empty
   std::string redis_password_file;
   TlsFiles redis_tls;

@@ -219,7 +219,7 @@ class MigrationTest : public SharedClusterTest {
 
 TEST_F(MigrationTest, FromEtcd) {
   const Etcd etcd;
-  EXPECT_EQ(Import({etcd.Dump()})["written"], 0);
+  EXPECT_EQ(Import({etcd.Dump(), "--min-keys", "0"})["written"], 0);
   const Data data = EveryByte("etcd/");
   etcd.Run({"txn"}, "\n" + Commands("put", data) + "\n\n");
   const Words granted =
@@ -228,16 +228,16 @@ TEST_F(MigrationTest, FromEtcd) {
   ExpectFailure({etcd.Dump({"--keys-only"})}, kUsage, "have no values");
   ExpectFailure({etcd.Dump({"--limit", "5"})}, kUsage, "only 5 of 259 keys");
 
+  ExpectFailure({etcd.Dump()}, kUsage, "'etcd/leased': the key has a lease");
+
   etcd.Run({"put", "etcd/large"}, std::string(KV739_MAX_VALUE + 1, 'v'));
   const std::string dump = etcd.Dump();
   ExpectFailure({dump}, kUsage, "key 'etcd/large': the value has 1024001");
   EXPECT_EQ(Kv739({"get", "etcd/all"}).code, kNo);
-  EXPECT_THAT(
-      Kv739({"import", dump, "--skip-bad", etcd.Path("bad")}).error,
-      AllOf(HasSubstr("left out 1 key with a lease ('etcd/leased')"),
-            HasSubstr("imported 258 keys, 1 left out, 1 bad key skipped")));
-  EXPECT_EQ(nlohmann::json::parse(ReadFile(etcd.Path("bad")))["key"],
-            "etcd/large");
+  EXPECT_THAT(Kv739({"import", dump, "--skip-bad", etcd.Path("bad")}).error,
+              HasSubstr("imported 258 keys, 2 bad keys skipped"));
+  EXPECT_THAT(ReadFile(etcd.Path("bad")),
+              AllOf(HasSubstr("etcd/large"), HasSubstr("etcd/leased")));
   ExpectStored(data);
   EXPECT_EQ(Kv739({"get", "etcd/leased"}).code, kNo);
 
@@ -245,7 +245,6 @@ TEST_F(MigrationTest, FromEtcd) {
   const nlohmann::json leased = Import(
       {dump, "--format", "etcd", "--lease-ttl", "1h", "--prefix", "etcd/le"});
   EXPECT_EQ(leased["written"], 1);
-  EXPECT_EQ(leased["leased"], 0);
   ExpectAnHourToLive("etcd/leased");
 }
 
@@ -258,9 +257,10 @@ TEST_F(MigrationTest, FromRedis) {
             "redis/hash 3600\nLPUSH redis/list "
             "a\nSETRANGE redis/largest 1023999 x\nSELECT 3\nSET redis/db3 3\n");
   data["redis/largest"] = std::string(KV739_MAX_VALUE - 1, '\0') + "x";
-  EXPECT_THAT(Kv739({"import", redis.url(), "--dry-run"}).error,
-              AllOf(HasSubstr("database 3 has 1 key"),
-                    HasSubstr("1262 keys to import")));
+  ExpectFailure({redis.url()}, kUsage, "database 3 has 1 key");
+  const std::string url = redis.url() + "/0";
+  EXPECT_THAT(Kv739({"import", url, "--dry-run"}).error,
+              HasSubstr("1262 keys to import"));
 
   // The value is larger than any reply that the command accepts.
   redis.Run(absl::StrCat("SETRANGE redis/huge 40000000 x\nSET \"\" 1\nSET ",
@@ -269,13 +269,11 @@ TEST_F(MigrationTest, FromRedis) {
   redis.Run(
       "EVAL \"redis.call('HSET', KEYS[1], 'f', string.rep('x', 4e7))\" 1 "
       "redis/wide\n");
-  ExpectFailure({redis.url()}, kUsage, "use --skip-bad");
+  ExpectFailure({url}, kUsage, "use --skip-bad");
   EXPECT_EQ(Kv739({"get", "redis/all"}).code, kNo);
-  const nlohmann::json all =
-      Import({redis.url(), "--skip-bad", redis.Path("bad")});
+  const nlohmann::json all = Import({url, "--skip-bad", redis.Path("bad")});
   EXPECT_EQ(all["written"], 1262);
   EXPECT_EQ(all["bad"], 5);
-  EXPECT_EQ(all["other_types"], nlohmann::json::object());
   EXPECT_EQ(Kv739({"get", "redis/list"}).output, "a\n");
   const Words bad =
       absl::StrSplit(ReadFile(redis.Path("bad")), '\n', absl::SkipEmpty());
@@ -293,9 +291,8 @@ TEST_F(MigrationTest, FromRedis) {
               HasSubstr(R"("hash":true)"));
   EXPECT_EQ(Kv739({"ttl", "redis/all"}).output, "off\n");
 
-  EXPECT_EQ(
-      Import({redis.url(), "--prefix", "redis/n99", "--if-absent"})["existing"],
-      11);
+  EXPECT_EQ(Import({url, "--prefix", "redis/n99", "--if-absent"})["existing"],
+            11);
   EXPECT_EQ(Import({redis.url() + "/3"})["written"], 1);
   ExpectStored({{"\xff\x03redis/db3", "3"}});
   EXPECT_EQ(Import({redis.url() + "/3", "--redis-into", "0"})["written"], 1);
@@ -387,7 +384,7 @@ TEST_F(MigrationTest, KeysThatVanishOrComeTwiceDuringAScan) {
           "$-1\r\n:-2\r\n$1\r\nd\r\n:-2\r\n$1\r\ne\r\n:-1\r\n",
           "*2\r\n$1\r\n0\r\n*1\r\n$2\r\nve\r\n"),
   });
-  const nlohmann::json result = Import({redis.url()});
+  const nlohmann::json result = Import({redis.url(), "--min-keys", "0"});
   EXPECT_EQ(result["written"], 1);
   EXPECT_EQ(result["vanished"], 4);
   ExpectStored({{"ve", "e"}});
@@ -400,6 +397,12 @@ TEST_F(MigrationTest, AHashWithAnExpiringFieldIsABadKey) {
       // HSTRLEN and HPTTL of each, then PTTL of the first.
       ":1\r\n*1\r\n:-1\r\n:1\r\n*1\r\n:9000\r\n:-1\r\n")});
   ExpectFailure({redis.url()}, kUsage, "key 'b': a field of the hash has its");
+}
+
+TEST_F(MigrationTest, TheTypeOfAModuleIsABadKey) {
+  const ScriptedRedis redis({absl::StrCat(
+      kOpening, "*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n+ReJSON-RL\r\n")});
+  ExpectFailure({redis.url()}, kUsage, "does not have the type 'ReJSON-RL'");
 }
 
 TEST_F(MigrationTest, KeysDoNotLandInAnotherDatabase) {
@@ -430,13 +433,10 @@ TEST_F(MigrationTest, TheTimesToLiveOfANamespaceAreChecked) {
       Import({file, "--namespace", "c", "--skip-bad", file + ".2"})["bad"], 2);
 }
 
-TEST_F(MigrationTest, AReplicaWithoutItsPrimaryIsNoticed) {
+TEST_F(MigrationTest, AReplicaWithoutItsPrimaryIsRejected) {
   const Redis redis;
-  const std::string follow = "REPLICAOF 127.0.0.1 " + redis.port(1) + "\n";
-  redis.Run(follow);
+  redis.Run("SET replica/a 1\nREPLICAOF 127.0.0.1 " + redis.port(1) + "\n");
   ExpectFailure({redis.url()}, kUnreachable, "import from the primary");
-  redis.Run("REPLICAOF NO ONE\nSET replica/a 1\n" + follow);
-  ExpectFailure({redis.url()}, kOk, "may be out of date");
 }
 
 TEST_F(MigrationTest, ARedisThatFails) {

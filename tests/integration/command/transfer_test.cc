@@ -79,14 +79,14 @@ TEST_F(TransferTest, AnExportIsImportedByteForByte) {
   EXPECT_EQ(
       Kv739(cluster().config(), {"export", "--prefix", "ke", "--format", "csv"})
           .output,
-      "key,value\r\n\"key\",\"value\"\r\n");
+      "key,value,ttl_ms,expires_unix_ms\r\n\"key\",\"value\",\"\",\"\"\r\n");
 
   cluster().KillHardAll();
   ASSERT_NO_FATAL_FAILURE(StartCluster(3));
   for (const std::string& file : files) ExpectImported(file, data);
 }
 
-TEST_F(TransferTest, JsonLinesKeepTheTimeToLiveAndCsvWarns) {
+TEST_F(TransferTest, EveryFormatKeepsTheTimeToLive) {
   ASSERT_NO_FATAL_FAILURE(StartCluster(3));
   const std::string config = cluster().config();
   ASSERT_TRUE(Eventually([&] {
@@ -94,13 +94,11 @@ TEST_F(TransferTest, JsonLinesKeepTheTimeToLiveAndCsvWarns) {
   }));
   ASSERT_EQ(Kv739(config, {"set", "lasting", "2"}).code, kOk);
   ASSERT_TRUE(cluster().WaitForEqualReplicas(cluster().only_group()).ok());
-  const CommandResult csv = Kv739(config, {"export", "--format", "csv"});
-  EXPECT_EQ(csv.code, kOk);
-  EXPECT_THAT(csv.error, ::testing::HasSubstr("time to live of 1 key"));
 
   const std::string path = cluster().dir() + "/import";
   for (const std::vector<std::string>& words :
        {std::vector<std::string>{"export"},
+        {"export", "--format", "csv"},
         {"export", "--stale", "--server",
          cluster().address(cluster().WaitForLeader(cluster().only_group()))},
         {"--json", "scan"}}) {
@@ -165,7 +163,9 @@ TEST_F(TransferTest, AServerWithSomeOfTheSlotsSaysWhichItLacks) {
                                    cluster().address(members.front())});
     ASSERT_EQ(part.code, kDegraded) << part.error;
     EXPECT_NE(nlohmann::json::parse(part.error)["missing_slots"], "");
-    all += part.output;
+    const size_t last_line = part.output.rfind(R"({"error":)");
+    ASSERT_NE(last_line, std::string::npos);
+    all += part.output.substr(0, last_line);
   }
   ExpectImported(all, data);
 }

@@ -14,7 +14,9 @@ import json
 import os
 import random
 import re
+import signal
 import socket
+import subprocess
 import sys
 import threading
 import time
@@ -84,7 +86,7 @@ class Views(fixture.Case):
         self.client.view().close()
 
     def start_export(self, *options: str) -> fixture.Process:
-        return self.cluster.spawn(["kv739", "export", "--consistent", *options], "export")
+        return self.cluster.spawn(["kv739", "export", *options], "export")
 
     @staticmethod
     def lines(export: fixture.Process) -> list[Any]:
@@ -139,6 +141,30 @@ class Views(fixture.Case):
         wait_for("status 7", lambda: self.cluster.kv739(
             "export", "--view", token, may_fail=True).returncode == GONE)
 
+    def test_the_export_of_an_older_view_has_the_true_dates(self) -> None:
+        self.client.set("brief", "v", ttl=3600)
+        token = self.cluster.kv739("view", "open", "--ttl", "10m").stdout.strip()
+        wait_for("the view to age", lambda: self.client.read("brief").ttl < 3596)
+        then, now = (json.loads(self.cluster.kv739("export", "--prefix", "brief", *view).stdout)
+                     for view in (["--view", token], []))
+        self.assertAlmostEqual(then["expires_unix_ms"], now["expires_unix_ms"], delta=2000)
+
+    def test_listings_and_counts_include_long_keys(self) -> None:
+        self.redis("SET long/a 1", f"SET long/{'x' * 300} 1")
+        for verb in ("scan", "get --prefix", "range --prefix"):
+            self.assertEqual(len(self.cluster.kv739(*verb.split(), "long/").stdout.splitlines()), 2)
+        self.assertEqual(self.cluster.kv739("range", "--prefix", "long/", "--count").stdout, "2\n")
+
+    def test_a_listing_waits_for_a_free_view(self) -> None:
+        views = [self.client.view() for _ in range(64)]
+        failed = self.cluster.kv739("--timeout", "1000", "scan", may_fail=True)
+        self.assertRegex(failed.stderr, "--loose")
+        export = self.start_export("--timeout", "120000")
+        for view in views:
+            view.close()
+        self.assertEqual(export.wait(300), 0, export.output()[-1000:])
+        self.cluster.processes.remove(export)
+
     def assert_backup_gets_points(self, program: str) -> None:
         url = self.home / "backup"
         with self.repeating(self.transfer, self.open_and_close, self.open_and_close):
@@ -156,11 +182,21 @@ class Views(fixture.Case):
         self.client.batch([self.kv739.Operation.set(f"big/{n}", "v" * 1000) for n in range(3000)])
         for verb in ("scan", "export"):
             for output in ("| head -1", ">/dev/full"):
-                # All but the first wait for their cut, which must not repeat the request.
-                self.cluster.call(["sh", "-c", f"kv739 {verb} --consistent {output}"])
+                self.cluster.call(["sh", "-c", f"kv739 {verb} {output}"])
         url = f"http://127.0.0.1:{self.cluster.metrics_ports[0]}/metrics"
         wait_for("no view, long before a time to live has passed", lambda: not re.search(
             rb"^kv739_views{.*} [1-9]", urllib.request.urlopen(url).read(), re.M), 15)
+
+    def test_an_interrupted_export_cannot_be_imported(self) -> None:
+        self.client.batch([self.kv739.Operation.set(f"big/{n}", "v" * 1000) for n in range(3000)])
+        with subprocess.Popen(["kv739", "export"], env=self.cluster.environment, text=True,
+                              stdout=subprocess.PIPE) as export:
+            assert export.stdout
+            lines = export.stdout.readline()
+            export.terminate()
+            lines += export.stdout.read()
+        self.assertEqual(export.returncode, -signal.SIGTERM)
+        self.assertIn("incomplete", self.cluster.call(["kv739", "import", "-"], lines).stderr)
 
     def test_views_do_not_starve_a_backup(self) -> None:
         self.assert_backup_gets_points("kv739")

@@ -149,7 +149,7 @@ def prove(page: Page) -> None:
     page.run("kv739 export --from")
     check(keys(f"--from {MAIN} -c nowhere.conf") == KEYS, "export --from")
     check(succeeds(f"export --from {MAIN} --prefix users/ --format csv")
-          == 'key,value\n"users/1","Ada"\n', "CSV")
+          == 'key,value,ttl_ms,expires_unix_ms\n"users/1","Ada","",""\n', "CSV")
 
 
 def reject_bad_input() -> None:

@@ -67,7 +67,9 @@ class Cluster(fixture.Cluster):
     def export(self, options: str = "", status: int = 0) -> list[dict[str, str]]:
         self.run(f"kv739 --connect-timeout 30000 export {options} > export.jsonl", status)
         with (self.home / "export.jsonl").open() as lines:
-            return [json.loads(line) for line in lines]
+            records = [json.loads(line) for line in lines]
+        expect(status == 0 or "error" in records.pop(), "a failed export is not marked")
+        return records
 
     def keys(self, options: str = "", status: int = 0) -> dict[str, str]:
         return {record["key"]: record["value"] for record in self.export(options, status)}

@@ -25,7 +25,8 @@ class PointExporter final : private kv::PageSource {
         encoder_{job.arguments.output.format == "csv"
                      ? transfer::Format::kCsv
                      : transfer::Format::kJsonLines,
-                 job.arguments.output.base64},
+                 job.arguments.output.base64, 0,
+                 static_cast<uint64_t>(absl::ToUnixMillis(absl::Now()))},
         page_(encoder_.Header()) {}
 
   absl::Status Run(const backup::Catalog& catalog);
@@ -50,12 +51,10 @@ class PointExporter final : private kv::PageSource {
   const Context& context_;
   const std::string& prefix_;
   const transfer::Encoder encoder_;
-  const uint64_t now_unix_ms_ = absl::ToUnixMillis(absl::Now());
   std::string page_;  // encoded, and not written yet
   bool has_written_ = false;
   uint64_t keys_ = 0;
   uint64_t expired_ = 0;
-  uint64_t ttls_lost_ = 0;
   // The collections of the current slot.
   kv::Slot slot_ = 0;
   std::map<std::string, kv::Item> roots_;
@@ -145,12 +144,11 @@ absl::Status PointExporter::Add(const backup::Record& record,
   kv::ItemView item = record.item();
   if (record.expiry != 0) {
     const uint64_t expires_unix_ms = cut_unix_ms + (record.expiry - clock);
-    if (expires_unix_ms <= now_unix_ms_) {
+    if (expires_unix_ms <= encoder_.unix_ms) {
       ++expired_;
       return absl::OkStatus();
     }
-    item.ttl_ms = expires_unix_ms - now_unix_ms_;
-    if (encoder_.format == transfer::Format::kCsv) ++ttls_lost_;
+    item.ttl_ms = expires_unix_ms - encoder_.unix_ms;
   }
   ++keys_;
   if (!kv::IsCollection(item.type)) {
@@ -198,11 +196,9 @@ void PointExporter::Summarize(const backup::FileName& point) {
                  {"missing_slots", ""},
                  {"point", PointJson(point)},
                  {"expired", expired_}};
-    if (ttls_lost_ > 0) json["ttls_omitted"] = ttls_lost_;
     context_.io.err << json << std::endl;
     return;
   }
-  WarnOfOmittedTtls(context_, ttls_lost_);
   job_.reporter.Note(absl::StrCat(
       "exported ", Count(keys_, "key"), " of ",
       PointText(point.number, point.unix_ms),

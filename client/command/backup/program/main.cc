@@ -74,6 +74,7 @@ int RunBackupCommand(Context& context, const BackupArguments& arguments) {
   absl::Status status = CatchStopSignals();
   if (status.ok()) status = Dispatch(arguments, reporter);
   reporter.ClearProgress();
+  if (!status.ok() && prints_data) EndFailedExport(context);
   return status.ok() ? int{kOk} : reporter.Fail(status);
 }
 

@@ -69,7 +69,9 @@ absl::StatusOr<Endpoint> ParseUrl(absl::string_view url) {
       kv::Address::Parse(absl::StrCat(host, has_port ? "" : kDefaultPort));
   if (!address.ok()) return BadUrl("host or port");
   endpoint.address = *std::move(address);
-  if (!database.empty() && !absl::SimpleAtoi(database, &endpoint.database)) {
+  endpoint.names_database = !database.empty();
+  if (endpoint.names_database &&
+      !absl::SimpleAtoi(database, &endpoint.database)) {
     return BadUrl("database number");
   }
   return endpoint;

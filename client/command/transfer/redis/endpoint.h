@@ -16,6 +16,7 @@ namespace kv739::command::transfer::redis {
 struct Endpoint {
   kv::Address address;
   uint32_t database = 0;
+  bool names_database = false;  // so the others may be left out
   // Neither is ever printed: redis-cli takes a lone user for a password.
   std::string user;
   std::string password;

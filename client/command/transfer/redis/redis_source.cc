@@ -91,7 +91,7 @@ absl::Status RedisSource::BeginScan() {
     absl::Status status = Connect(servers_[server_]);
     if (!status.ok()) return status;
   }
-  const auto notes = NoteMissedKeys(connection_.get(), endpoint_.database);
+  const auto notes = CheckMissedKeys(connection_.get(), endpoint_);
   if (!notes.ok()) return notes.status();
   for (const std::string& note : *notes) notes_.push_back(ServerName() + note);
   scan_.emplace(connection_.get(), options_);

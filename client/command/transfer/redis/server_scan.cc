@@ -37,8 +37,8 @@ absl::Status UnexpectedForKey(absl::string_view command, const Record& record,
 
 }  // namespace
 
-void ServerScan::Entry::Omit(Omission why) {
-  record.omission = why;
+void ServerScan::Entry::Vanish() {
+  record.vanished = true;
   wanted = false;
 }
 
@@ -96,22 +96,23 @@ absl::Status ServerScan::ReadPage() {
   absl::Status status =
       AskAll("TYPE", "TYPE", [](const redisReply& type, Entry* entry) {
         if (TextOf(type) == "none") {
-          entry->Omit(Omission::kVanished);
+          entry->Vanish();
         } else if (TextOf(type) == "hash") {
           entry->record.type = kv::ValueType::kHash;
         } else if (const auto other = kv::CollectionTypeNamed(TextOf(type))) {
           entry->record.type = *other;
           entry->CheckSize(0);
         } else if (TextOf(type) != "string") {
-          entry->Omit(Omission::kOtherType);
-          entry->record.other_type = std::string(TextOf(type).substr(0, 100));
+          entry->record.problem =
+              "kv739 does not have the type " + Excerpt(TextOf(type));
+          entry->wanted = false;
         }
         return type.type == REDIS_REPLY_STATUS;
       });
   if (!status.ok()) return status;
   status = AskAll("STRLEN", "HLEN", [](const redisReply& size, Entry* entry) {
     if (ValueIsGone(size)) {
-      entry->Omit(Omission::kVanished);
+      entry->Vanish();
       return true;
     }
     if (!entry->record.is_hash()) {
@@ -176,7 +177,7 @@ absl::Status ServerScan::Measure(const std::vector<Entry*>& hashes) {
       values_fit = values_fit && (*reply)->integer <= kv::kMaxValueBytes;
     }
     if (hash->fields == 0) {
-      hash->Omit(Omission::kVanished);
+      hash->Vanish();
       continue;
     }
     const bool is_large = values_fit && hash->size > kv::kMaxValueBytes;
@@ -255,7 +256,7 @@ absl::Status ServerScan::ReceiveValue(Entry* entry) {
   const absl::StatusOr<Reply> reply = connection_.Receive();
   if (!reply.ok()) return reply.status();
   if (ValueIsGone(**reply)) {
-    entry->Omit(Omission::kVanished);
+    entry->Vanish();
     return absl::OkStatus();
   }
   if ((*reply)->type != REDIS_REPLY_STRING) {
@@ -272,7 +273,7 @@ absl::Status ServerScan::ReceiveHash(Entry* entry) {
   const auto parts = ElementsOf(**reply);
   if (ValueIsGone(**reply) ||
       ((*reply)->type == REDIS_REPLY_ARRAY && parts.empty())) {
-    entry->Omit(Omission::kVanished);
+    entry->Vanish();
     return absl::OkStatus();
   }
   kv::HashFields fields;
@@ -302,7 +303,7 @@ absl::Status ServerScan::ReceiveTimeToLive(Entry* entry) {
   const int64_t waited_ms =
       absl::ToInt64Milliseconds(admin::SteadyNow() - requested_at_);
   if (ttl_ms <= waited_ms) {
-    entry->Omit(Omission::kVanished);
+    entry->Vanish();
     return absl::OkStatus();
   }
   entry->record.ttl_ms = static_cast<uint64_t>(ttl_ms - waited_ms);

@@ -43,7 +43,7 @@ class ServerScan {
     bool IsCollection() const {
       return wanted && kv::IsCollection(record.type);
     }
-    void Omit(Omission why);
+    void Vanish();
     void CheckSize(size_t value_size);
   };
 

@@ -178,7 +178,7 @@ absl::Status ServerScan::ReadElements(Record* part) {
   }
   entry.record.offset += part->elements.size();
   if (entry.record.offset == 0 && part->type != kv::ValueType::kStream) {
-    part->omission = Omission::kVanished;
+    part->vanished = true;
   }
   part->problem = SizeProblem(*part, 0);
   if (part->bad()) part->more = false;

@@ -105,8 +105,8 @@ absl::Status CheckNoSlotMoved(Connection* primary, const Topology& before) {
       "missing; import again when the cluster has finished moving slots");
 }
 
-absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
-                                                        uint32_t database) {
+absl::StatusOr<std::vector<std::string>> CheckMissedKeys(
+    Connection* connection, const Endpoint& endpoint) {
   const absl::StatusOr<Reply> reply = connection->Call({"INFO"});
   if (!reply.ok()) return reply.status();
   std::vector<std::string> notes;
@@ -116,13 +116,11 @@ absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
         "disconnected replica: INFO is not allowed");
   }
   if (absl::StrContains(TextOf(**reply), "\nmaster_link_status:down")) {
-    constexpr char kReplica[] = "this replica is not connected to its primary";
-    if (!absl::StrContains(TextOf(**reply), ":keys=")) {
-      return absl::UnavailableError(
-          absl::StrCat(kReplica, " and has no keys; import from the primary"));
-    }
-    notes.push_back(absl::StrCat(kReplica, ", so its keys may be out of date"));
+    return absl::UnavailableError(
+        "this replica is not connected to its primary, so it may lack keys; "
+        "import from the primary, or run REPLICAOF NO ONE");
   }
+  if (endpoint.names_database) return notes;
   std::vector<std::string> others;
   // db1:keys=3,expires=0,avg_ttl=0
   for (absl::string_view line : absl::StrSplit(TextOf(**reply), '\n')) {
@@ -132,16 +130,15 @@ absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
     uint32_t number = 0;
     uint64_t keys = 0;
     if (parts.size() >= 3 && absl::SimpleAtoi(parts[0], &number) &&
-        absl::SimpleAtoi(parts[2], &keys) && number != database && keys > 0) {
+        absl::SimpleAtoi(parts[2], &keys) && number != 0 && keys > 0) {
       others.push_back(
           absl::StrCat("database ", number, " has ", Count(keys, "key")));
     }
   }
   if (others.empty()) return notes;
-  notes.push_back(absl::StrCat(
-      "reading only database ", database, " (", JoinSome(others, 15),
-      "); end the URL with /NUMBER to import another"));
-  return notes;
+  return absl::InvalidArgumentError(absl::StrCat(
+      JoinSome(others, 15),
+      "; import each database with a URL that ends in /NUMBER, such as /0"));
 }
 
 }  // namespace kv739::command::transfer::redis

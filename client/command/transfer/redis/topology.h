@@ -23,11 +23,10 @@ absl::StatusOr<Topology> ReadTopology(Connection* connection,
                                       const std::string& host);
 // After the scan of a primary: fails if keys may have left it unseen.
 absl::Status CheckNoSlotMoved(Connection* primary, const Topology& before);
-// Returns notes on the keys that a scan of `database` misses: those of other
-// databases, and those that a disconnected replica lacks. Fails if it lacks
-// all.
-absl::StatusOr<std::vector<std::string>> NoteMissedKeys(Connection* connection,
-                                                        uint32_t database);
+// Fails if a scan would miss keys: those that a disconnected replica lacks, and
+// those of other databases unless the URL names one. Returns notes.
+absl::StatusOr<std::vector<std::string>> CheckMissedKeys(
+    Connection* connection, const Endpoint& endpoint);
 
 }  // namespace kv739::command::transfer::redis
 

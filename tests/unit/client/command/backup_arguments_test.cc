@@ -109,6 +109,7 @@ TEST(BackupArguments, RejectsWhatCouldMeanSomethingElse) {
       {"backup", "needs a subcommand"},
       {"export --cut 1", "requires --from"},
       {"export --from ''", "must not be empty"},
+      {"export --from b --loose", "excludes"},
       {"export --from b --stale --server a:1", "excludes"},
   };
   for (const auto& [line, error] : cases) {

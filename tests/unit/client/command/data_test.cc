@@ -210,11 +210,12 @@ TEST(Data, ScanEndsAtItsLimit) {
 }
 
 TEST(Data, ScanForScripts) {
-  const Ran nul = Batch(std::string(kFill) + "scan -0 a3\n");
-  EXPECT_EQ(nul.out, std::string("a3\0\0\n\0", 6));
-  EXPECT_NE(nul.err.find("ambiguous, because key a3"), std::string::npos);
-  EXPECT_EQ(Batch(std::string(kFill) + "scan -0 -k\n").err.find("ambiguous"),
-            std::string::npos);
+  EXPECT_EQ(Batch(std::string(kFill) + "scan -0 a1\n").out,
+            std::string("a1\0001\0", 5));
+  const Ran ambiguous = Batch(std::string(kFill) + "scan -0 a3\n");
+  EXPECT_EQ(ambiguous.exit, kUsage);
+  EXPECT_EQ(ambiguous.out, "");
+  EXPECT_EQ(Batch(std::string(kFill) + "scan -0 -k\n").exit, kOk);
   const Ran lines = Batch(std::string(kFill) + "scan --json --limit 1\n");
   const json entry = json::parse(lines.out);
   EXPECT_EQ(entry["key"], "a1");
@@ -222,6 +223,19 @@ TEST(Data, ScanForScripts) {
   EXPECT_TRUE(entry["version"].is_string());
   const Ran keys = Batch(std::string(kFill) + "scan --json -k b\n");
   EXPECT_FALSE(json::parse(keys.out).contains("value"));
+}
+
+TEST(Data, AListingNeedsAViewUnlessItIsLooseOrStale) {
+  for (const std::string verb :
+       {"scan", "range", "range --count", "get --prefix n"}) {
+    const std::string line = "put no-view 1\n" + verb;
+    const Ran ran = Batch(line + "\n");
+    EXPECT_EQ(ran.exit, kUnreachable) << verb;
+    EXPECT_THAT(ran.err, HasSubstr("--loose")) << verb;
+    EXPECT_EQ(Batch(line + " --loose\n").exit, kOk) << verb;
+    EXPECT_EQ(Batch(line + " --stale\n").exit, kOk) << verb;
+  }
+  EXPECT_EQ(Batch("put no-view 1\nget no-view\ndel --all --yes\n").exit, kOk);
 }
 
 TEST(Data, AScanThatFailsSaysWhy) {

@@ -1,7 +1,7 @@
 // lib739kv's calls as the command uses them, over a map in this process. Being
 // in the program, they are found before those of the shared library. Keys that
 // begin with "error" fail with the code behind it: "error-4". A page of a scan
-// holds two keys at most.
+// holds two keys at most. No view opens while the key "no-view" exists.
 #include <algorithm>
 #include <cstdlib>
 #include <map>
@@ -48,6 +48,12 @@ extern "C" {
 int kv739_open_secure(const char*, const kv739_options*, const kv739_security*,
                       kv739_client** client) {
   *client = new kv739_client;
+  return KV739_OK;
+}
+int kv739_client_view_open(kv739_client* client, int64_t, int,
+                           kv739_client** view) {
+  if (client->values.contains("no-view")) return KV739_E_UNAVAILABLE;
+  *view = new kv739_client(*client);
   return KV739_OK;
 }
 void kv739_close(kv739_client* client) { delete client; }
@@ -145,6 +151,10 @@ PendingRequest Begin(kv739_client* handle, kv::Request request,
 int Submit(kv739_client* /*handle*/, kv::Request /*request*/,
            int /*timeout_ms*/, kv739_callback /*done*/, void* /*context*/) {
   return KV739_E_INVALID;
+}
+
+int Fail(int code, std::string /*message*/, kv::Code /*reason*/) {
+  return code;
 }
 
 kv::Code LastReason() { return kv::Code::kOk; }

@@ -152,7 +152,9 @@ TEST(Records, TheEncodingIsStable) {
             R"({"key":"é\n","value":{"base64":"/w=="},"version":"7"})"
             "\n");
   EXPECT_EQ(Encoded({Format::kCsv}, {{"a", "\""}}),
-            "key,value\r\n\"a\",\"\"\"\"\r\n");
+            "key,value,ttl_ms,expires_unix_ms\r\n"
+            R"("a","""","","")"
+            "\r\n");
   for (const std::string& binary : {"\xff"s, "a\0"s}) {
     std::string text;
     EXPECT_THAT(
@@ -220,7 +222,6 @@ TEST(Records, WhatIsIgnoredIsNoted) {
   EXPECT_THAT(notes, HasSubstr("line 1: ignoring the title 'My keys,,'"));
   EXPECT_THAT(notes, HasSubstr("line 3: ignoring the column ' note'"));
   EXPECT_THAT(notes, HasSubstr("line 3: ignoring spaces"));
-  EXPECT_EQ(ReadAll("").notes, "the input is empty");
 }
 
 TEST(Records, LineEndsAndSurrogatesSpanReads) {
@@ -253,7 +254,9 @@ TEST(Records, BadCsvNamesLineAndCause) {
            {"a,\"" + std::string(kMaxLineBytes, 'v'), "the row is longer"}}) {
     ExpectProblem(head + row, "line 4: " + problem);
   }
-  ExpectProblem("key,value,ttl_ms\na,1,5\n", "line 2: the key has a time to");
+  ExpectProblem("key,value,ttl\na,1,5\n", "line 2: the key has a time to");
+  ExpectProblem("key,value,ttl_ms\na,1,5s\n", "line 2: 'ttl_ms' must be");
+  ExpectProblem("key,value,expires_unix_ms\na,1,1800000000\n", "milliseconds");
   ExpectProblem("key,value,\na,1,5\n", "line 2: field 3 has no name");
   ExpectProblem("key,value_base64\na,?\n", "line 2: field 2 is not valid");
   ExpectProblem(Utf16(u"key,value\na,"s + char16_t{0xd800}, false),
@@ -290,7 +293,8 @@ TEST(Records, TablesOfOtherProgramsAreNotChangedSilently) {
   ExpectRead(escaped, {{"a", "C:\\\\tmp"}}, {Format::kCsv, {'\t'}});
   for (const char* text :
        {"key|value\na|\"dark\"\n", "key\tvalue\na\t\"dark\"\n"}) {
-    EXPECT_THAT(ReadAll(text).notes, HasSubstr("line 2: removing the quotes"));
+    ExpectProblem(text, "line 2: the quotes around field 2 may be data");
+    ExpectRead(text, {{"a", "dark"}}, {Format::kCsv, {.quoted = true}});
   }
   ExpectRead("| key | value |\n|:----|------:|\n| a | 1 |\n| - | - |\n",
              {{"a", "1"}, {"-", "-"}});
@@ -340,6 +344,23 @@ TEST(Records, JsonLinesCarryTheTimeToLive) {
   EXPECT_THAT(ttls, ElementsAre(1500, 0, 9));
 }
 
+TEST(Records, EveryFormatCarriesTheDateWholeOrNotAtAll) {
+  constexpr uint64_t kNow = 1'800'000'000'000;
+  for (const Format format : {Format::kJsonLines, Format::kCsv}) {
+    const Encoder encoder{.format = format, .unix_ms = kNow};
+    std::string text(encoder.Header());
+    ASSERT_TRUE(encoder.Append("a", {"1", 7, 1500}, &text).ok());
+    for (size_t size = 0; size <= text.size(); ++size) {
+      std::istringstream in(text.substr(0, size));
+      Record record;
+      const bool good = RecordReader(&in, {}).Next(&record) && !record.bad();
+      if (!good && size < text.size()) continue;
+      EXPECT_EQ(record.ttl_ms, 1500u) << in.str();
+      EXPECT_EQ(record.expires_unix_ms, kNow + 1500) << in.str();
+    }
+  }
+}
+
 constexpr char kEtcdOutput[] =
     R"({"header":{"revision":4},"kvs":[{"key":"ZQ==","version":1},)"
     R"({"key":"YQ==","value":"MQ=="}],"count":2})";
@@ -381,7 +402,8 @@ TEST(EtcdRecords, KeysWithoutAnyValueAreNotReturned) {
 
 TEST(EtcdRecords, AnOutputMayHaveOnlyLocksAndNoHeader) {
   const std::string locks = R"({"count":1,"kvs":[{"key":"bA==","lease":7}]})";
-  ExpectRead(locks + kEtcdOutput, {{"l", ""}, {"e", ""}, {"a", "1"}});
+  ExpectProblem(locks + kEtcdOutput, "--lease-ttl");
+  EXPECT_EQ(ReadAll(locks + kEtcdOutput).pairs.size(), 2u);
   ExpectProblem(locks, "--keys-only", {.etcd = {.lease_ttl_ms = 1000}});
 }
 

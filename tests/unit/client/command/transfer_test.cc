@@ -100,11 +100,45 @@ TEST_F(TransferVerbTest, AnInputWithTooFewGoodKeysFails) {
       ImportFile("key,value\nbad\n", {"--skip-bad", dir_.path() + "/bad"});
   EXPECT_EQ(bad.exit, kUsage);
   EXPECT_THAT(bad.err, HasSubstr("1 bad line skipped"));
-  EXPECT_EQ(ImportFile("").exit, kOk);  // the export of no keys
-  EXPECT_EQ(ImportFile("", {"--min-keys", "1"}).exit, kUsage);
+  EXPECT_EQ(ImportFile("").exit, kUsage);
+  EXPECT_EQ(ImportFile("", {"--min-keys", "0"}).exit, kOk);
   EXPECT_EQ(ImportFile("key,value\na,1\n", {"--min-keys", "2"}).exit, kUsage);
   EXPECT_EQ(cluster_.operations(), 0u);
   EXPECT_EQ(ImportFile("key,value\na,1\n", {"--min-keys", "1"}).exit, kOk);
+}
+
+TEST_F(TransferVerbTest, ExpiredKeysAreLeftOut) {
+  constexpr char kLines[] = R"({"key":"a","value":"1"}
+{"key":"b","value":"2","ttl_ms":5000,"expires_unix_ms":1500000000000}
+{"key":"c","type":"list","elements":[["x"]],"more":true,"ttl_ms":5000,"expires_unix_ms":1500000000000}
+{"key":"c","type":"list","elements":[["y"]],"offset":1})";
+  EXPECT_EQ(ImportFile(kLines).err, "imported 1 key, 2 expired or deleted\n");
+  EXPECT_EQ(cluster_.writes("b") + cluster_.writes("c"), 0);
+  EXPECT_EQ(ImportFile(kLines, {"--ttl", "as-then", "--dry-run"}).err,
+            "dry run: 3 keys to import\n");
+}
+
+TEST_F(TransferVerbTest, ACollectionThatEndsEarlyStopsTheImport) {
+  const Ran ran =
+      ImportFile(R"({"key":"c","type":"list","elements":[["x"]],"more":true}
+{"key":"a","value":"1"})");
+  EXPECT_EQ(ran.exit, kUsage);
+  EXPECT_THAT(ran.err, HasSubstr("the collection 'c' ends early"));
+  EXPECT_EQ(cluster_.operations(), 0u);
+}
+
+TEST_F(TransferVerbTest, NoImportAcceptsAFailedExport) {
+  const Ran failed = RunCommand(Line({"export"}));  // these servers lack views
+  ASSERT_NE(failed.exit, kOk);
+  EXPECT_THAT(failed.err, HasSubstr("--loose"));
+  for (const char* start :
+       {"", "key,value\na,1\n", "{\"key\":\"a\",\"value\":\"1\"}\n"}) {
+    const Ran ran =
+        ImportFile(start + failed.out,
+                   {"--min-keys", "0", "--skip-bad", dir_.path() + "/bad"});
+    EXPECT_EQ(ran.exit, kUsage);
+    EXPECT_THAT(ran.err, HasSubstr("the export that wrote this input is inc"));
+  }
 }
 
 TEST_F(TransferVerbTest, ADryRunNeedsNoCluster) {
@@ -123,7 +157,8 @@ TEST_F(TransferVerbTest, PrefixAndIfAbsent) {
   EXPECT_EQ(
       ran.out,
       R"({"complete":true,"dry_run":false,"valid":3,"filtered":1,"bad":0,)"
-      R"("written":1,"existing":2,"failed":0,"unknown":0})"
+      R"("written":1,"existing":2,"failed":0,"unknown":0,)"
+      R"("expired":0,"repeated":1})"
       "\n");
   EXPECT_EQ(cluster_.value("p/old"), "kept");
   EXPECT_EQ(cluster_.value("p/new"), "2");
@@ -138,7 +173,8 @@ TEST_F(TransferVerbTest, ARetryDoesNotReorderTheLinesOfAKey) {
   });
   std::string text = "key,value\nk,first\nk,second\n";
   for (int i = 0; i < 3000; ++i) absl::StrAppend(&text, i % 1000, ",", i, "\n");
-  EXPECT_EQ(ImportFile(text).err, "imported 3002 keys\n");
+  EXPECT_EQ(ImportFile(text).err,
+            "imported 1001 keys, 2001 more lines with the same keys\n");
   EXPECT_EQ(cluster_.value("k"), "second");
   for (int i = 0; i < 1000; ++i) {
     ASSERT_EQ(cluster_.value(absl::StrCat(i)), absl::StrCat(i + 2000));
@@ -183,15 +219,16 @@ TEST_F(TransferVerbTest, TheRateIsALimit) {
 
 TEST_F(TransferVerbTest, AnExportThatFailsReportsNoCount) {
   cluster_.SetValue("k", "\xff");
-  EXPECT_THAT(RunCommand(Line({"export"})).err, HasSubstr("exported 1 key;"));
-  const Ran full = RunUnwritable(Line({"export"}));
+  EXPECT_THAT(RunCommand(Line({"export", "--loose"})).err,
+              HasSubstr("exported 1 key"));
+  const Ran full = RunUnwritable(Line({"export", "--loose"}));
   EXPECT_EQ(full.exit, kUnwritten);
   EXPECT_THAT(full.err, HasSubstr("could not be written"));
-  const Ran binary = RunCommand(Line({"export", "--format", "csv"}));
+  const Ran binary = RunCommand(Line({"export", "--loose", "--format", "csv"}));
   EXPECT_EQ(binary.exit, kUsage);
   EXPECT_THAT(binary.err, HasSubstr("the value of key 'k' is not UTF-8"));
   ReactTo("", kv739::testing::ErrorReaction(v1::PERMISSION_DENIED));
-  const Ran denied = RunCommand(Line({"export"}));
+  const Ran denied = RunCommand(Line({"export", "--loose"}));
   EXPECT_EQ(denied.exit, kNo);
   EXPECT_THAT(full.err + binary.err + denied.err, Not(HasSubstr("exported")));
 }
