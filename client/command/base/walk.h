@@ -50,12 +50,6 @@ absl::Status CompleteRun(kv739_client* client, int timeout_ms, Run* run,
   return status;
 }
 
-// So that a listing includes long keys.
-inline kv::Request WithLongKeys(kv::Request request) {
-  request.extension = kv::Extend();
-  return request;
-}
-
 }  // namespace kv739::command
 
 #endif  // KV739_CLIENT_COMMAND_BASE_WALK_H_

@@ -53,7 +53,7 @@ class PrefixDeleter {
 
 int PrefixDeleter::Run() {
   if (arguments_.yes && !arguments_.dry_run) return DeleteKeys();
-  kv::KeyWalk count(kv::KeyWalk::Kind::kCount, WithLongKeys(FirstPage()));
+  kv::KeyWalk count(kv::KeyWalk::Kind::kCount, FirstPage());
   if (const int exit = Finish(&count, "counting: "); exit != kOk) return exit;
   const std::string keys = Count(count.keys(), "key") + Scope();
   if (arguments_.dry_run) {
@@ -143,7 +143,7 @@ int PrefixDeleter::Finish(Walk* walk, const char* activity) {
 int PrefixDeleter::DeleteKeys() {
   return arguments_.range
              ? Delete(kv::KeyWalk(kv::KeyWalk::Kind::kDelete, FirstPage()))
-             : Delete(PrefixDeletion(WithLongKeys(FirstPage())));
+             : Delete(PrefixDeletion(FirstPage()));
 }
 
 template <typename Walk>

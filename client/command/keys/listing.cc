@@ -33,20 +33,19 @@ class KeyPrinter {
 
   kv::KeyWalk RangeWalk(const KeyBounds& bounds, bool reverse) const {
     return {kv::KeyWalk::Kind::kList,
-            WithLongKeys(kv::RangeRequest({.from = bounds.from,
-                                           .keys_only = arguments_.keys_only,
-                                           .to = bounds.to,
-                                           .reverse = reverse},
-                                          arguments_.stale)),
+            kv::RangeRequest({.from = bounds.from,
+                              .keys_only = arguments_.keys_only,
+                              .to = bounds.to,
+                              .reverse = reverse},
+                             arguments_.stale),
             arguments_.limit};
   }
   kv::KeyWalk ScanWalk(uint64_t limit) const {
-    return {
-        kv::KeyWalk::Kind::kList,
-        WithLongKeys(kv::ScanPageRequest(
-            {.prefix = arguments_.prefix, .keys_only = arguments_.keys_only},
-            arguments_.stale)),
-        limit};
+    return {kv::KeyWalk::Kind::kList,
+            kv::ScanPageRequest({.prefix = arguments_.prefix,
+                                 .keys_only = arguments_.keys_only},
+                                arguments_.stale),
+            limit};
   }
   int PrintPages(kv::KeyWalk* walk, AfterSlowPage after_slow);
   // The first page appears at once, however the rest is read.

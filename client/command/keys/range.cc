@@ -70,9 +70,9 @@ KeyBounds CheckedBounds(const RangeWords& w) {
 int CountRange(Context& context, const KeyBounds& bounds, bool stale) {
   const absl::StatusOr<kv739_client*> client = context.Data();
   if (!client.ok()) return context.FailUsage(client.status());
-  kv::KeyWalk walk(kv::KeyWalk::Kind::kCount,
-                   WithLongKeys(kv::RangeRequest(
-                       {.from = bounds.from, .to = bounds.to}, stale)));
+  kv::KeyWalk walk(
+      kv::KeyWalk::Kind::kCount,
+      kv::RangeRequest({.from = bounds.from, .to = bounds.to}, stale));
   ProgressLine progress(context, /*wanted=*/true);
   int code = KV739_OK;
   while (code == KV739_OK && !walk.done()) {

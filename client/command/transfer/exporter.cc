@@ -196,9 +196,8 @@ void Exporter::ScanCluster() {
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
   if (arguments_.view.token != 0 && !FindDateOfView(*client, timeout_ms))
     return;
-  kv::KeyWalk walk(
-      kv::KeyWalk::Kind::kList,
-      WithLongKeys(kv::ScanPageRequest({.prefix = arguments_.prefix})));
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kList,
+                   kv::ScanPageRequest({.prefix = arguments_.prefix}));
   client::ScanAhead ahead;
   while (!walk.done()) {
     kv::ScanPage page;
@@ -250,6 +249,7 @@ void Exporter::ScanServer(Context& connection, ClusterClient* client,
   v1::ScanRequest request;
   request.set_prefix(arguments_.prefix);
   request.set_consistency(v1::STALE);
+  request.set_long_keys(true);
   while (request.slot() < kv::kSlotCount) {
     v1::ScanResponse page;
     std::vector<admin::Rpc> scan = {{address, &request, &page}};
