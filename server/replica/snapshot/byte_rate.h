@@ -19,19 +19,18 @@ class ByteRate {
                     uint64_t burst_nanos = 100'000'000)
       : bytes_per_second_(bytes_per_second), burst_nanos_(burst_nanos) {}
 
-  // Takes the bytes; the nanoseconds to wait before they may leave. Whoever
-  // comes next waits for these too.
+  // Takes the bytes; the nanoseconds to wait before they may leave. They wait
+  // for their own time, so the rate also holds for the last chunk of a stream.
   uint64_t Take(uint64_t bytes, uint64_t now_nanos) {
     if (bytes_per_second_ == 0) return 0;
     const std::lock_guard lock(mutex_);
     const uint64_t oldest =
         now_nanos > burst_nanos_ ? now_nanos - burst_nanos_ : 0;
     paid_until_ = std::max(paid_until_, oldest);
-    const uint64_t wait = paid_until_ > now_nanos ? paid_until_ - now_nanos : 0;
     paid_until_ +=
         static_cast<uint64_t>(static_cast<double>(bytes) * 1e9 /
                               static_cast<double>(bytes_per_second_));
-    return wait;
+    return paid_until_ > now_nanos ? paid_until_ - now_nanos : 0;
   }
 
  private:

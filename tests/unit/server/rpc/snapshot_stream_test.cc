@@ -616,16 +616,16 @@ TEST(ByteRateTest, Arithmetic) {
   ByteRate rate(1000, kSecond / 10);
   uint64_t now = 50 * kSecond;
   EXPECT_EQ(rate.Take(100, now), 0u);  // what was saved up
-  EXPECT_EQ(rate.Take(500, now), 0u);
   EXPECT_EQ(rate.Take(500, now), kSecond / 2);
-  EXPECT_EQ(rate.Take(1000, now), kSecond);
+  EXPECT_EQ(rate.Take(500, now), kSecond);
+  EXPECT_EQ(rate.Take(1000, now), 2 * kSecond);
   now += 2 * kSecond;  // exactly paid
-  EXPECT_EQ(rate.Take(1, now), 0u);
+  EXPECT_EQ(rate.Take(1, now), kSecond / 1000);
   now += 100 * kSecond;
   // A long time saves no more than a short one.
   uint64_t left = 0;
   while (rate.Take(1, now) == 0) ++left;
-  EXPECT_EQ(left, 101u);
+  EXPECT_EQ(left, 100u);
 }
 
 TEST(SnapshotCodecTest, RoundTripsAndRefusals) {
