@@ -39,8 +39,9 @@ TEST(ExpiryGateTest, ABacklogAdmitsLeasesAndOneExpiryForTwoRemovedKeys) {
   const HostOptions options;
   const std::shared_ptr<kv::StateMachine> machine;
   const std::unique_ptr<raft::Core> core;
-  const ReplicaContext replica{options, raft::GroupId(), nullptr, nullptr,
-                               nullptr, nullptr,         machine, core};
+  const ReplicaContext replica{
+      options, raft::GroupId(), nullptr, nullptr,          nullptr,
+      nullptr, machine,         core,    GroupClock({}, 0)};
   ExpiryGate gate(&replica);
   Operation session;
   session.action = kv::Action::kPut;
