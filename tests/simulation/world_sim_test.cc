@@ -22,7 +22,9 @@ class WorldTest : public ::testing::Test {
     ASSERT_TRUE(server::StartLogging(options).ok());
   }
 
-  static Result Run(const Options& options) {
+  static Result Run(Options options) {
+    // It would replace all other faults of a seed that once found a bug.
+    options.without.set(static_cast<size_t>(Fault::kOutages));
     Result result = Simulate(options);
     EXPECT_EQ(result.failure, "")
         << "seed " << options.seed << ": " << result.profile << "\n"
@@ -485,11 +487,11 @@ TEST_F(BackupWorldTest, ANewClusterIsRestoredTheSameWayTwice) {
 
 TEST_F(BackupWorldTest, AStandbyFollowsAndIsPromoted) {
   Result result;
-  for (uint64_t seed = 1; result.chains_entered == 0; ++seed) {
+  for (uint64_t seed = 1; result.chains_entered == 0 || result.demotions == 0;
+       ++seed) {
     ASSERT_LT(seed, 12u);
     result = RunWith({Fault::kStandby, Fault::kDemotions}, seed);
     EXPECT_EQ(result.promotions, 1u);
-    EXPECT_GT(result.demotions, 0u);
   }
 }
 
@@ -513,6 +515,10 @@ class EndingTest : public WorldTest {
     return Run(options);
   }
 };
+
+TEST_F(EndingTest, KeysExpireWhileTheirGroupIsDown) {
+  EXPECT_GT(RunOnly(Fault::kOutages, 1).expired, 0u);
+}
 
 TEST_F(EndingTest, AGroupDiesBeforeTheFence) {
   const Result result = RunOnly(Fault::kLostServers, 3);

@@ -223,6 +223,7 @@ void Model::Follow(LogFollower* log, const Committed& next) {
          change->step == key.history.back().step; ++change) {
       if (change->ttl != 0) change->after.expiry = now + change->ttl;
     }
+    key.met_wrong_dates = false;
     key.lives_until =
         next.proposed_at + ttl * 1000 / fastest_rate_ * kMillisecond;
   }
@@ -272,7 +273,7 @@ void Model::FollowDowntime(const LogFollower& log, const kv::Command& command) {
     if (!Serves(log, key) || value.expiry == 0) continue;
     if (!key.is_lease) {
       // Two servers can be a majority.
-      if (wrong_dates > 1) key.lives_until = 0;
+      if (wrong_dates > 1) key.met_wrong_dates = true;
     } else if (absl::c_any_of(date->leases, [&](const kv::Expire::Key& lease) {
                  return lease.key == name && lease.expiry == value.expiry;
                })) {
@@ -304,7 +305,8 @@ void Model::Expire(const LogFollower& log, kv::Millis clock) {
         HasIntent(log, name, false)) {
       continue;
     }
-    if (world_->now() + kMillisecond < key.lives_until) {
+    if (world_->now() + kMillisecond < key.lives_until &&
+        !key.met_wrong_dates) {
       Fail(absl::StrCat("P18 ", name, " expires ",
                         (key.lives_until - world_->now()) / kMillisecond,
                         " ms early"));

@@ -106,6 +106,7 @@ class Model {
     kv::Millis pending_ttl = 0;
     uint64_t lives_until = 0;  // at least; true time
     bool is_lease = false;
+    bool met_wrong_dates = false;  // of a majority, so it may expire early
 
     raft::GroupId group = raft::kNoGroup;  // that serves it, or did last
     std::optional<kv::Millis> fenced_at;   // on its slot's clock
