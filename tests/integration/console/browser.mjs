@@ -47,7 +47,8 @@ const CHROMIUM = {
     binary: '/usr/bin/chromium',
     args: ['--headless=new', '--no-sandbox', '--disable-dev-shm-usage', '--disable-gpu', `--window-size=${WIDTH},${HEIGHT}`,
            '--disable-background-networking', '--disable-component-update'],
-    prefs: {'download.default_directory': downloads},
+    // Without TLS, Chromium would ask before it keeps a download.
+    prefs: {'download.default_directory': downloads, 'profile.default_content_setting_values.mixed_script': 1},
   },
 };
 const FIREFOX = {
@@ -73,9 +74,12 @@ export const open = (url) => command('POST', '/url', {url});
 export const run = (script, ...args) => command('POST', '/execute/sync', {script, args});
 const devTools = (cmd, params = {}) => command('POST', '/goog/cdp/execute', {cmd, params});
 
-// The errors that the page has logged. Firefox does not report them.
+// The errors that the page has logged. Firefox does not report them. Chromium's own
+// complaint about a download without TLS is not among them.
 export const loggedErrors = async () => firefoxProfile ? [] :
-    (await command('POST', '/se/log', {type: 'browser'})).filter(({level}) => level === 'SEVERE').map(({message}) => message);
+    (await command('POST', '/se/log', {type: 'browser'}))
+        .filter(({level, message}) => level === 'SEVERE' && !message.endsWith('should be served over HTTPS.'))
+        .map(({message}) => message);
 
 // Runs `use` on a screen of this size. Chromium's window cannot be as narrow as a phone.
 export async function resized(width, height, use) {
