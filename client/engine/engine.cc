@@ -108,8 +108,10 @@ void Engine::Route(const OperationPtr& operation) {
     request.at_least = std::max(*request.at_least, floor.at_least);
     operation->mark = floor.mark;
     operation->needs_leader = request.at_least == kv::kLeaderVersion;
-  } else if (request.IsRange() && !request.to_group) [[unlikely]] {
-    operation->merge = std::make_unique<RangeMerge>(request);
+  } else if (request.IsPaged() && RangeMerge::Applies(request, router_.map()))
+      [[unlikely]] {
+    operation->merge =
+        std::make_unique<RangeMerge>(request, router_.map().feature_level);
   }
   Begin(operation);
 }

@@ -15,7 +15,10 @@ void Engine::BeginRound(const OperationPtr& range) {
     request.options = range->request.options;
     const auto part = std::make_shared<Operation>(std::move(request));
     part->requester = range->requester;
-    part->deadline = range->deadline;
+    // A scan can return some keys although a group is down.
+    part->deadline = range->merge->is_scan()
+                         ? now_ + (range->deadline - now_) / 2
+                         : range->deadline;
     part->connect_by = range->connect_by;
     if (range->view)
       part->view = std::make_unique<Operation::View>(*range->view);
@@ -37,15 +40,21 @@ void Engine::OnPartFinished(const OperationPtr& part) {
   if (part->result.ok()) {
     range->server = part->server;
     range->merge->Add(std::move(*part->result.page));
-  } else if (part->result.code != kv::Code::kWrongGroup) {
+  } else if (range->merge->is_scan()
+                 ? part->result.code == kv::Code::kClosed
+                 : part->result.code != kv::Code::kWrongGroup) {
     return Finish(range, std::move(part->result));
   }
   if (range->parts.empty()) EndRound(range);
 }
 
 void Engine::EndRound(const OperationPtr& range) {
-  range->answered = true;
-  switch (range->merge->EndRound()) {
+  const RangeMerge::Outcome outcome = range->merge->EndRound();
+  if (outcome != RangeMerge::Outcome::kScan) range->answered = true;
+  switch (outcome) {
+    case RangeMerge::Outcome::kScan:
+      range->merge = nullptr;
+      return Begin(range);
     case RangeMerge::Outcome::kComplete: {
       kv::Result result;
       result.page = std::make_shared<kv::ScanPage>(range->merge->TakePage());

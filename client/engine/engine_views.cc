@@ -61,7 +61,10 @@ void Engine::RouteInView(const OperationPtr& read) {
   request.group = KV739_PLANTED(F2_read_follows_the_map)
                       ? router_.GroupOf(read->slot)
                       : known.map->OwnerOf(read->slot);
-  if (request.IsRange()) read->merge = std::make_unique<RangeMerge>(request);
+  if (request.IsRange() || RangeMerge::Applies(request, *known.map)) {
+    read->merge =
+        std::make_unique<RangeMerge>(request, router_.map().feature_level);
+  }
   Begin(read);
 }
 

@@ -1,11 +1,18 @@
 // Builds one page of a range from the pages of the groups, in rounds. A round
 // counts only if exactly one group served each slot, and yields keys only up to
 // the nearest point at which a group's page ended. It only computes.
+//
+// In a count, each group continues where it has stopped. After some rounds, the
+// page ends where the slowest group is, and the others count again up to there.
+//
+// A scan of a prefix needs a request for each run of a group's slots, however
+// few keys it finds. So its first page is tried as one round of a range.
 #ifndef KV739_CLIENT_ENGINE_RANGE_MERGE_H_
 #define KV739_CLIENT_ENGINE_RANGE_MERGE_H_
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -22,16 +29,18 @@ class RangeMerge {
     kComplete,
     kPartial,     // begin another round
     kNotCovered,  // the same after a pause, perhaps with a newer map
+    kScan,        // the request must be sent as the scan that it is
   };
 
-  explicit RangeMerge(const kv::Request& request)
-      : rest_(*request.scan),
-        stale_(request.stale),
-        extension_(request.extension) {}
+  static bool Applies(const kv::Request& request, const kv::ClusterMap& map);
+  // `level` is the cluster's feature level.
+  explicit RangeMerge(const kv::Request& request,
+                      uint32_t level = kv::kFeatureLevel);
 
+  bool is_scan() const { return is_scan_; }
   // One request for each group that may have keys of the range.
   std::vector<kv::Request> BeginRound(const kv::ClusterMap& map);
-  void Add(kv::ScanPage page) { round_.push_back(std::move(page)); }
+  void Add(kv::ScanPage page);
   // Once every group has answered or turned out not to exist.
   Outcome EndRound();
   kv::ScanPage TakePage() { return std::move(page_); }
@@ -42,11 +51,22 @@ class RangeMerge {
   }
   bool IsCovered() const;
   bool HasSpaceFor(const kv::ScanPage::Entry& entry) const;
+  kv::Request PartFor(raft::GroupId group) const;
+  std::vector<kv::Request> BeginCountRound(
+      const std::map<raft::GroupId, uint32_t>& groups);
+  Outcome EndListRound();
+  Outcome EndCountRound();
 
   kv::ScanRequest rest_;  // what the page does not cover yet
   const bool stale_;
   const std::shared_ptr<const kv::Extension> extension_;
-  std::vector<kv::ScanPage> round_;
+  const bool is_scan_;
+  kv::SlotFunction function_ = kv::SlotFunction::kHash;
+  std::vector<kv::ScanPage> round_;  // of a count: each group's sum so far
+  // The sums of the groups that have been asked for more.
+  std::map<raft::GroupId, kv::ScanPage> continued_;
+  uint32_t count_rounds_ = 0;
+  std::string end_;  // of the range, once a count has lowered `rest_.to`
   kv::ScanPage page_;
 };
 

@@ -165,8 +165,8 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
                       Mutation mutation) {
   using Effect = Mutation::Effect;
   const StoredValue old = read ? item->stored() : StoredValue();
-  index_.Set(item->key(), mutation.effect != Effect::kRemove);
   if (mutation.effect == Effect::kRemove) {
+    index_.Set(item->key(), {});
     if (old.expiry != 0 && RemovesOldExpiries()) {
       batch_->Delete(ExpiryKey(group_, item->slot(), old.expiry, item->key()));
     }
@@ -221,6 +221,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
     if (value.expiry != 0 && (old.expiry == 0 || value.expiry < old.expiry))
       last_shortened_ = write.serial;
   }
+  index_.Set(item->key(), value, old);
   if (mutation.effect == Effect::kStoreComputed) {
     item->SetOwned(value, std::move(mutation.computed));
   } else {
@@ -240,7 +241,7 @@ void KeyWriter::RemoveExpired(Item* item, Version stamp) {
   const Version serial = TakeVersions(stamp);
   NoteCollection(item->key(), item->stored(), {});
   item->Remove();
-  index_.Set(item->key(), /*exists=*/false);
+  index_.Set(item->key(), {});
   ++expired_keys_;
   Record(*item, serial, {{.version = serial}, FeedEvent::Kind::kExpired},
          !KV739_PLANTED(W2_expiry_without_event));
@@ -307,7 +308,7 @@ absl::Status KeyWriter::Reindex(const std::vector<std::string>& keys) {
     Item* const item = pending_.Name(key);
     absl::Status status = Read(item);
     if (!status.ok()) return status;
-    index_.Set(key, item->found());
+    index_.Set(key, item->stored());
   }
   return absl::OkStatus();
 }

@@ -87,7 +87,7 @@ void UpdateIndex(const SlotChange& change, const SlotOutcome& outcome,
     return;
   }
   for (const SlotRecord& record : page->records) {
-    index->Set(record.key(), record.value().exists());
+    index->Set(record.key(), record.value());
   }
 }
 

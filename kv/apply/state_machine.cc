@@ -95,7 +95,7 @@ class StateMachineImpl : public StateMachine {
     slots_ = *std::move(slots);
     if (slots_ != nullptr) pending_.FindSlotsBy(slots_->function);
     if (slots_ != nullptr || served_.generation() != 0) {
-      served_.Set(slots_.get(), meta_.applied.index);
+      served_.Set(slots_.get());
     }
     return absl::OkStatus();
   }
@@ -139,7 +139,7 @@ class StateMachineImpl : public StateMachine {
         pending_.FindSlotsBy(slots_->function);
       }
       if (served_changed || served_.generation() % 2 != 0) {
-        served_.Set(slots_.get(), meta_.applied.index);
+        served_.Set(slots_.get());
       }
     } else {
       KV739_PROBE(kv_batch_is_rolled_back);

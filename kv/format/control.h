@@ -193,10 +193,11 @@ struct CountKeys {
   }
 };
 
-// ---- the index of sorted namespaces ----
+// ---- the key index ----
 
 // Keys with these prefixes are indexed from now on, and no others. Nothing
-// unless the map is newer than that of the last such entry.
+// unless the map is newer than that of the last such entry. From feature level
+// 15, the only prefix may be empty; the same map suffices to begin or end that.
 struct SetSortedPrefixes {
   uint64_t map_epoch = 0;
   std::vector<std::string> prefixes;  // sorted; no two overlap

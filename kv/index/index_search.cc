@@ -4,7 +4,9 @@
 #include <string>
 #include <vector>
 
+#include "kv/base/page_key.h"
 #include "kv/survey/key_cursor.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -23,7 +25,7 @@ absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
   const uint64_t work = kIndexSearchWork * max_keys;
   KeyCursor at(view, &rest, {work, work * 1024});
   while (at.NextKey() && entry.keys.size() < max_keys) {
-    entry.keys.emplace_back(at.key());
+    if (!IsPageKey(at.key())) entry.keys.emplace_back(at.key());
   }
   const absl::StatusOr<bool> done = at.Finish();
   if (!done.ok()) return done.status();
@@ -33,7 +35,8 @@ absl::StatusOr<FillIndex> FindKeysToIndex(const View& view, raft::GroupId group,
 
 absl::StatusOr<SweepIndex> FindKeysToSweep(
     const View& view, raft::GroupId group, const SlotTable& table,
-    uint64_t sweep, absl::string_view from, size_t max_keys) {
+    const SlotTable* swept, uint64_t sweep, absl::string_view from,
+    size_t max_keys) {
   SweepIndex entry{sweep};
   const std::vector<bool> held = HeldSlots(table);
   const std::string begin = IndexKey(group, from);
@@ -49,7 +52,8 @@ absl::StatusOr<SweepIndex> FindKeysToSweep(
       return entry;
     }
     // A slot may have left and returned without some of its keys.
-    if (held[SlotOf(table.function, key)]) {
+    if (const Slot slot = SlotOf(table.function, key); held[slot]) {
+      if (swept != nullptr && swept->ended[slot] == table.ended[slot]) continue;
       SetDataKey(group, table.function, key, &data_key);
       const absl::StatusOr<bool> found = view.Get(data_key, &record);
       if (!found.ok()) return found.status();
@@ -60,6 +64,27 @@ absl::StatusOr<SweepIndex> FindKeysToSweep(
   }
   if (!at->status().ok()) return at->status();
   return entry;
+}
+
+absl::StatusOr<std::bitset<kSlotCount>> FindSlotsOfPrefix(
+    const View& view, raft::GroupId group, SlotFunction function,
+    absl::string_view prefix, size_t max_keys) {
+  const absl::StatusOr<IndexState> state = ReadIndexState(view, group);
+  if (!state.ok()) return state.status();
+  std::bitset<kSlotCount> slots;
+  if (!state->IsCompleteFor(prefix) &&
+      !KV739_PLANTED(N4_scan_trusts_an_incomplete_index)) {
+    return slots.set();
+  }
+  const std::string begin = IndexKey(group, prefix);
+  const std::unique_ptr<Cursor> at = view.NewCursor(
+      begin, IndexBound(group, PrefixEnd(prefix)), CacheUse::kFill);
+  for (at->Seek(begin); at->Valid(); at->Next()) {
+    if (max_keys-- == 0) return slots.set();
+    slots.set(SlotOf(function, at->key().substr(kIndexKeyStart)));
+  }
+  if (!at->status().ok()) return at->status();
+  return slots;
 }
 
 }  // namespace kv739::kv

@@ -1,10 +1,14 @@
 #include "kv/index/key_index.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/strip.h"
+#include "absl/types/span.h"
+#include "kv/base/coding.h"
 #include "kv/base/fields.h"
 #include "kv/base/page_key.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
@@ -15,7 +19,7 @@ bool IsValid(const IndexState& state) {
   for (size_t n = 0; n < state.prefixes.size(); ++n) {
     const SortedPrefix& sorted = state.prefixes[n];
     if (sorted.fill && sorted.fill->slot >= kSlotCount) return false;
-    if (n == 0) continue;
+    if (n == 0 || (n == 1 && state.covers_all_keys())) continue;
     const std::string& before = state.prefixes[n - 1].prefix;
     if (sorted.prefix < before || PrefixesOverlap(sorted.prefix, before)) {
       return false;
@@ -26,11 +30,19 @@ bool IsValid(const IndexState& state) {
 
 const SortedPrefix* FindExactly(const IndexState& state,
                                 absl::string_view prefix) {
-  const SortedPrefix* const found = FindByPrefix(state.prefixes, prefix);
-  return found != nullptr && found->prefix == prefix ? found : nullptr;
+  const auto found =
+      std::ranges::find(state.prefixes, prefix, &SortedPrefix::prefix);
+  return found == state.prefixes.end() ? nullptr : &*found;
 }
 
 }  // namespace
+
+const SortedPrefix* IndexState::Find(absl::string_view prefix) const {
+  if (!covers_all_keys()) return FindByPrefix(prefixes, prefix);
+  const auto earlier = absl::MakeConstSpan(prefixes).subspan(1);
+  const SortedPrefix* const found = FindByPrefix(earlier, prefix);
+  return found != nullptr ? found : &prefixes.front();
+}
 
 std::optional<IndexState> DecodeIndexState(absl::string_view record) {
   if (!absl::ConsumePrefix(&record, kIndexStateFormat)) return std::nullopt;
@@ -59,6 +71,13 @@ std::string IndexBound(raft::GroupId group, absl::string_view to) {
   return to.empty() ? PrefixEnd(IndexKey(group, "")) : IndexKey(group, to);
 }
 
+std::optional<Millis> DecodeIndexRecord(absl::string_view record) {
+  Millis expiry = 0;
+  Reader in(record);
+  if (record.empty() || (in.Varint(&expiry) && in.done())) return expiry;
+  return std::nullopt;
+}
+
 void KeyIndex::WriteTo() const {
   if (!before_) return;
   std::string record(kIndexStateFormat);
@@ -75,15 +94,21 @@ IndexState& KeyIndex::Change() {
   return state_;
 }
 
-void KeyIndex::SetIfSorted(absl::string_view key, bool exists) {
-  if (FindByPrefix(state_.prefixes, key) == nullptr || IsPageKey(key)) return;
+void KeyIndex::SetIfCovered(absl::string_view key, const StoredValue& value,
+                            const StoredValue& old) {
+  const bool all = state_.covers_all_keys();
+  if (all && !state_.prefixes.front().fill && old.exists() && value.exists() &&
+      (old.expiry == value.expiry ||
+       KV739_PLANTED(N4_index_keeps_an_old_expiry))) {
+    return;
+  }
+  if ((!all && state_.Find(key) == nullptr) || IsPageKey(key)) return;
   key_.resize(kIndexKeyStart);
   key_.append(key.data(), key.size());
-  if (exists) {
-    batch_->Put(key_, "");
-  } else {
-    batch_->Delete(key_);
-  }
+  if (!value.exists()) return batch_->Delete(key_);
+  std::string record;
+  if (all && value.expiry != 0) AppendVarint(&record, value.expiry);
+  batch_->Put(key_, record);
 }
 
 void KeyIndex::NoteDeletedSlots() {
@@ -93,12 +118,30 @@ void KeyIndex::NoteDeletedSlots() {
   state.sweep_from = "";
 }
 
+// The namespaces that were fast stay so while the other keys are added.
+void KeyIndex::CoverAllKeys(uint64_t map_epoch) {
+  IndexState& state = Change();
+  state.map_epoch = map_epoch;
+  std::erase_if(state.prefixes,
+                [](const SortedPrefix& one) { return one.fill.has_value(); });
+  state.prefixes.insert(state.prefixes.begin(),
+                        {"", map_epoch, DataPosition()});
+}
+
 bool KeyIndex::Apply(const SetSortedPrefixes& entry) {
-  if (entry.map_epoch <= state_.map_epoch) return true;
+  const bool had_all = state_.covers_all_keys();
+  if (entry.map_epoch < state_.map_epoch) return true;
+  if (!entry.prefixes.empty() && entry.prefixes.front().empty()) {
+    if (entry.prefixes.size() > 1) return false;
+    if (!had_all) CoverAllKeys(entry.map_epoch);
+    return true;
+  }
+  if (entry.map_epoch == state_.map_epoch && !had_all) return true;
   IndexState next{entry.map_epoch, {}, state_.sweeps, state_.sweep_from};
   next.prefixes.reserve(entry.prefixes.size());
   for (const std::string& prefix : entry.prefixes) {
-    const SortedPrefix* const kept = FindExactly(state_, prefix);
+    const SortedPrefix* const kept =
+        had_all ? nullptr : FindExactly(state_, prefix);
     next.prefixes.push_back(
         kept != nullptr
             ? *kept
@@ -120,7 +163,9 @@ void KeyIndex::Advance(const FillIndex& entry) {
       (entry.next && entry.next->slot >= kSlotCount)) {
     return;
   }
-  FindByPrefix(Change().prefixes, entry.prefix)->fill = entry.next;
+  std::vector<SortedPrefix>& prefixes = Change().prefixes;
+  prefixes[sorted - prefixes.data()].fill = entry.next;
+  if (entry.prefix.empty() && !entry.next) prefixes.resize(1);
 }
 
 void KeyIndex::Advance(const SweepIndex& entry) {

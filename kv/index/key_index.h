@@ -1,5 +1,5 @@
-// A group's index of the keys in sorted namespaces. It may have too many keys,
-// never too few: the value decides (docs/internals/namespaces.md).
+// A group's index of its keys, or of those in sorted namespaces. It may have
+// too many keys, never too few (docs/internals/namespaces.md).
 //
 // The changes of a batch end with Commit() or Rollback(). Not thread-safe.
 #ifndef KV739_KV_INDEX_KEY_INDEX_H_
@@ -14,6 +14,7 @@
 #include "kv/base/key_prefix.h"
 #include "kv/format/control.h"
 #include "kv/format/records.h"
+#include "kv/format/stored_value.h"
 #include "kv/store/engine.h"
 
 namespace kv739::kv {
@@ -32,10 +33,26 @@ struct SortedPrefix {
 // MetaRecord::kKeyIndex.
 struct IndexState {
   uint64_t map_epoch = 0;
-  std::vector<SortedPrefix> prefixes;  // sorted; no two overlap
-  uint64_t sweeps = 0;                 // rises whenever slots are deleted
+  // Sorted, and no two overlap. But while the empty prefix is being filled, the
+  // complete ones from before follow it.
+  std::vector<SortedPrefix> prefixes;
+  uint64_t sweeps = 0;  // rises whenever slots are deleted
   // Keys of deleted slots may be left from this key on.
   std::optional<std::string> sweep_from;
+
+  bool covers_all_keys() const {
+    return !prefixes.empty() && prefixes.front().prefix.empty();
+  }
+  // Every key has a record with its expiry, and every record has a key.
+  bool IsExact() const {
+    return covers_all_keys() && !prefixes.front().fill && !sweep_from;
+  }
+  // The one that has the keys with this prefix, a complete one if possible.
+  const SortedPrefix* Find(absl::string_view prefix) const;
+  bool IsCompleteFor(absl::string_view prefix) const {
+    const SortedPrefix* const sorted = Find(prefix);
+    return sorted != nullptr && !sorted->fill;
+  }
 
   static auto Fields(auto& self) {
     return std::tie(self.map_epoch, self.prefixes, self.sweeps,
@@ -51,6 +68,8 @@ std::string IndexKey(raft::GroupId group, absl::string_view key);
 inline constexpr size_t kIndexKeyStart = 9;
 // The same for an upper bound, where an empty one means none.
 std::string IndexBound(raft::GroupId group, absl::string_view to);
+// The key's expiry, if the index covers all keys. None: the record is corrupt.
+std::optional<Millis> DecodeIndexRecord(absl::string_view record);
 
 class KeyIndex {
  public:
@@ -63,11 +82,11 @@ class KeyIndex {
 
   const IndexState& state() const { return state_; }
 
-  // For every key that is written or deleted.
-  void Set(absl::string_view key, bool exists) {
-    if (!state_.prefixes.empty()) [[unlikely]] {
-      SetIfSorted(key, exists);
-    }
+  // For every key that is written or deleted. `old` is the value before, or
+  // none if the command need not read it.
+  void Set(absl::string_view key, const StoredValue& value,
+           const StoredValue& old = {}) {
+    if (!state_.prefixes.empty()) SetIfCovered(key, value, old);
   }
   // The values of some slots were deleted as a range.
   void NoteDeletedSlots();
@@ -79,7 +98,9 @@ class KeyIndex {
   void Advance(const SweepIndex& entry);
 
  private:
-  void SetIfSorted(absl::string_view key, bool exists);
+  void SetIfCovered(absl::string_view key, const StoredValue& value,
+                    const StoredValue& old);
+  void CoverAllKeys(uint64_t map_epoch);
   IndexState& Change();
 
   const raft::GroupId group_;

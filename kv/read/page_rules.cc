@@ -5,13 +5,14 @@
 #include <utility>
 
 #include "kv/expiry/expiry_index.h"
-#include "kv/slots/slot_page.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
 
 absl::Status PageRules::Read(const View& view, raft::GroupId group,
+                             const SlotTable* table,
                              const ScanRequest& request) {
+  table_ = table;
   const absl::StatusOr<ClockState> clock =
       ReadClock(view, group, raft::Index(1));
   if (!clock.ok() || !clock->set_at) return clock.status();
@@ -19,13 +20,8 @@ absl::Status PageRules::Read(const View& view, raft::GroupId group,
   in_view_ = request.in_view;
   time_ = {std::max(request.now, clock_), request.passes_intents};
   absl::Status status = open_.emplace(group).Restore(view);
-  if (!status.ok() || (!clock->has_expiries && open_->intents().empty())) {
-    return status;
-  }
-  auto table = ReadSlotTable(view, group);
-  if (!table.ok()) return table.status();
-  table_ = *std::move(table);
-  if (time_.passes_intents || KV739_PLANTED(X6_get_passes_intent))
+  if (!status.ok() || time_.passes_intents ||
+      KV739_PLANTED(X6_get_passes_intent))
     return status;
   for (const auto& [index, part] : open_->prepared()) {
     for (const KeyUse& use : part->keys) {
@@ -42,7 +38,7 @@ Visibility PageRules::Of(uint32_t slot, absl::string_view key,
   if (in_view_ && open_->intents().Blocks({key, true}))
     return Visibility::kVisible;
   return VisibilityOf(key, value, open_->intents(),
-                      SlotClock(table_.get(), static_cast<Slot>(slot), clock_),
+                      SlotClock(table_, static_cast<Slot>(slot), clock_),
                       {ClockOf(slot), time_.passes_intents});
 }
 

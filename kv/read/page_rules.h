@@ -4,7 +4,6 @@
 #define KV739_KV_READ_PAGE_RULES_H_
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <vector>
 
@@ -21,8 +20,9 @@ inline constexpr uint32_t kMaxExpiredKeysOfPage = 4096;
 
 class PageRules {
  public:
+  // `table` is the view's, may be null, and outlives the rules.
   absl::Status Read(const View& view, raft::GroupId group,
-                    const ScanRequest& request);
+                    const SlotTable* table, const ScanRequest& request);
 
   // The page must end before each of these keys, even if it does not exist yet.
   const std::vector<absl::string_view>& held_keys() const { return held_keys_; }
@@ -34,7 +34,7 @@ class PageRules {
   ScanPage::Entry EntryOf(uint32_t slot, absl::string_view key,
                           const StoredValue& value, bool keys_only) const;
   Millis ClockOf(uint32_t slot) const {
-    return SlotClock(table_.get(), static_cast<Slot>(slot), time_.now);
+    return SlotClock(table_, static_cast<Slot>(slot), time_.now);
   }
 
  private:
@@ -42,7 +42,7 @@ class PageRules {
   bool in_view_ = false;
   ReadTime time_;
   std::optional<OpenTransactions> open_;
-  std::shared_ptr<const SlotTable> table_;  // if there are expiries or intents
+  const SlotTable* table_ = nullptr;
   std::vector<absl::string_view> held_keys_;
 };
 

@@ -12,19 +12,24 @@
 #include "kv/read/joined_hash.h"
 #include "kv/read/scan.h"
 #include "kv/request/range.h"
-#include "kv/slots/slot_page.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
 namespace {
 
 constexpr uint64_t kRangeStepWork = 1024;
+// Counting this many records of the index costs as much as listing one key.
+constexpr uint32_t kCountedKeysOfWork = 16;
+// A count reads up to this many records in place of each value of a page.
+constexpr uint32_t kCountedKeysOfValue = 256;
 
 std::string SlotBits(const std::vector<bool>& slots) {
   std::string bits(kSlotCount / 8, '\0');
-  for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
-    if (slots[slot])
-      bits[slot / 8] = static_cast<char>(bits[slot / 8] | 1 << slot % 8);
+  auto slot = slots.begin();
+  for (char& byte : bits) {
+    unsigned eight = 0;
+    for (int n = 0; n < 8; ++n) eight |= (*slot++ ? 1U : 0U) << n;
+    byte = static_cast<char>(eight);
   }
   return bits;
 }
@@ -32,25 +37,30 @@ std::string SlotBits(const std::vector<bool>& slots) {
 }  // namespace
 
 RangeRead::RangeRead(const Engine* engine, std::shared_ptr<const View> view,
-                     raft::GroupId group, ScanRequest request)
+                     raft::GroupId group, std::shared_ptr<const SlotTable> table,
+ ScanRequest request)
     : engine_(*engine),
       view_(std::move(view)),
       group_(group),
       request_(std::move(request)),
       before_{request_.reverse},
+      table_(std::move(table)),
       found_(before_) {}
 
 absl::StatusOr<bool> RangeRead::Step(absl::FunctionRef<bool()> out_of_time) {
   work_ = 0;
-  if (table_ == nullptr) {
+  if (cursor_ == nullptr) {
     absl::Status status = Open();
     if (!status.ok()) return status;
+    if (request_.counts && !page_.count) return true;
   }
   do {
     if (slot_) {
       absl::Status status = SearchSlot();
       if (!status.ok()) return status;
-    } else if (absl::StatusOr<bool> done = ReadNext(); !done.ok() || *done) {
+    } else if (absl::StatusOr<bool> done =
+                   page_.count ? CountSome() : ReadNext();
+               !done.ok() || *done) {
       return done;
     }
   } while (++work_ < kRangeStepWork && !out_of_time());
@@ -58,20 +68,17 @@ absl::StatusOr<bool> RangeRead::Step(absl::FunctionRef<bool()> out_of_time) {
 }
 
 absl::Status RangeRead::Open() {
-  auto table = ReadSlotTable(*view_, group_);
-  if (!table.ok()) return table.status();
-  if (*table == nullptr) {
+  if (table_ == nullptr) {
     return absl::NotFoundError(absl::StrCat(
         "this replica of group ", group_.value(), " does not know its slots"));
   }
   const auto meta =
       ReadMeta(group_, view_->Get(MetaKey(group_), &record_), record_);
   if (!meta.ok()) return meta.status();
-  table_ = *std::move(table);
   page_.serial = meta->last_version;
   page_.group = group_;
   page_.served_slots = SlotBits(table_->served);
-  absl::Status status = rules_.Read(*view_, group_, request_);
+  absl::Status status = rules_.Read(*view_, group_, table_.get(), request_);
   if (!status.ok()) return status;
   for (const absl::string_view key : rules_.held_keys()) {
     if (InRange(key) && !IsHidden(key) &&
@@ -85,7 +92,8 @@ absl::Status RangeRead::Open() {
 absl::Status RangeRead::ChooseMethod() {
   const absl::string_view prefix = request_.range_prefix();
   keys_left_ = request_.key_limit();
-  if (const auto slot = SlotOfPrefix(table_->function, prefix)) {
+  const std::optional<Slot> slot = SlotOfPrefix(table_->function, prefix);
+  if (slot && !request_.counts) {
     page_.method = RangeMethod::kTag;
     slot_ = *slot;
     OpenCursor(SlotBegin(group_, *slot), SlotBegin(group_, *slot + 1));
@@ -93,16 +101,23 @@ absl::Status RangeRead::ChooseMethod() {
   }
   const absl::StatusOr<IndexState> index = ReadIndexState(*view_, group_);
   if (!index.ok()) return index.status();
-  const SortedPrefix* const sorted = FindByPrefix(index->prefixes, prefix);
-  if (sorted == nullptr || sorted->fill) {
-    page_.method = sorted == nullptr ? RangeMethod::kAllSlots
-                                     : RangeMethod::kIndexIncomplete;
+  if (!index->IsCompleteFor(prefix)) {
+    page_.method = index->Find(prefix) == nullptr
+                       ? RangeMethod::kAllSlots
+                       : RangeMethod::kIndexIncomplete;
     slot_ = request_.reverse ? kSlotCount - 1 : 0;
     OpenCursor(SlotBegin(group_, 0), SlotBegin(group_, kSlotCount));
     return absl::OkStatus();
   }
-  page_.method = RangeMethod::kIndex;
-  keys_left_ += kMaxExpiredKeysOfPage;
+  page_.method = slot ? RangeMethod::kTag : RangeMethod::kIndex;
+  if (request_.counts) {
+    page_.count = 0;
+    index_is_exact_ =
+        index->IsExact() || KV739_PLANTED(N4_count_trusts_an_unswept_index);
+    keys_left_ *= index_is_exact_ ? kCountedKeysOfValue : 1;
+  } else {
+    keys_left_ += kMaxExpiredKeysOfPage;
+  }
   const std::string begin = IndexKey(group_, request_.from);
   const std::string end = IndexBound(group_, request_.to);
   OpenCursor(begin, end);
@@ -271,6 +286,57 @@ absl::StatusOr<bool> RangeRead::Take(const Candidate& candidate) {
   }
   page_.bytes += entry.bytes();
   page_.entries.push_back(std::move(entry));
+  return false;
+}
+
+absl::StatusOr<bool> RangeRead::CountSome() {
+  for (uint32_t n = index_is_exact_ ? kCountedKeysOfWork : 1; n > 0; --n) {
+    SkipHidden(kIndexKeyStart);
+    const bool valid = cursor_->Valid();
+    if (!valid && !cursor_->status().ok()) return cursor_->status();
+    const absl::string_view key =
+        valid ? cursor_->key().substr(kIndexKeyStart) : "";
+    if (first_intent_ && (!valid || key >= *first_intent_)) {
+      EndBefore(*first_intent_);
+      return true;
+    }
+    if (!valid) return true;
+    if (absl::StatusOr<bool> done = Count(key); !done.ok() || *done) return done;
+    if (last_key_.empty()) last_key_ = key;  // the page has advanced
+    cursor_->Next();
+  }
+  return false;
+}
+
+absl::StatusOr<bool> RangeRead::Count(absl::string_view key) {
+  if (keys_left_-- == 0 || read_bytes_ > kMaxScanReadBytes) {
+    EndBefore(key);
+    return true;
+  }
+  const Slot slot = SlotOf(table_->function, key);
+  if (!table_->served[slot]) return false;
+  StoredValue value;
+  if (index_is_exact_) {
+    const std::optional<Millis> expiry = DecodeIndexRecord(cursor_->value());
+    if (!expiry) return Damaged(group_, "record of the key index");
+    value.expiry = *expiry;
+  } else {
+    std::string data_key;
+    SetDataKey(group_, table_->function, key, &data_key);
+    const absl::StatusOr<StoredValue> read =
+        ReadValue(*view_, group_, data_key, &record_);
+    if (!read.ok()) return read.status();
+    if (!read->exists()) return false;
+    value = *read;
+    read_bytes_ += value.bytes.size();
+  }
+  const Visibility visibility = rules_.Of(slot, key, value);
+  if (visibility == Visibility::kVisible) {
+    ++*page_.count;
+  } else if (visibility != Visibility::kExpired) {
+    EndBefore(key);
+    return true;
+  }
   return false;
 }
 

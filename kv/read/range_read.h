@@ -1,6 +1,6 @@
 // Reads one group's part of a page of a range, in steps that are short enough
 // for a thread that serves others too. It first finds the keys, in the index or
-// in the slots, and then reads their values.
+// in the slots, and then reads their values. A count reads only the index.
 //
 // Threads: one caller at a time, any thread.
 #ifndef KV739_KV_READ_RANGE_READ_H_
@@ -24,9 +24,10 @@ namespace kv739::kv {
 
 class RangeRead {
  public:
-  // `view` is one of `engine`.
+  // `view` is one of `engine`. `table` is the view's, or null if it has none.
   RangeRead(const Engine* engine, std::shared_ptr<const View> view,
-            raft::GroupId group, ScanRequest request);
+            raft::GroupId group, std::shared_ptr<const SlotTable> table,
+            ScanRequest request);
 
   // True: the page is complete. NOT_FOUND if the view has nothing of the group,
   // or the group does not know its slots yet.
@@ -67,7 +68,9 @@ class RangeRead {
   size_t KeysToReadAhead() const;
   absl::Status ReadAhead();
   absl::StatusOr<StoredValue> ValueOf(const Candidate& candidate);
-  // These two return true if the page is complete.
+  // These return true if the page is complete.
+  absl::StatusOr<bool> CountSome();
+  absl::StatusOr<bool> Count(absl::string_view key);
   absl::StatusOr<bool> ReadNext();
   absl::StatusOr<bool> Take(const Candidate& candidate);
   void EndBefore(absl::string_view key);
@@ -77,10 +80,11 @@ class RangeRead {
   const raft::GroupId group_;
   const ScanRequest request_;
   const Order before_;
-  std::shared_ptr<const SlotTable> table_;  // null until Open()
+  const std::shared_ptr<const SlotTable> table_;
+  bool index_is_exact_ = false;
   PageRules rules_;
   std::optional<absl::string_view> first_intent_;
-  std::unique_ptr<Cursor> cursor_;
+  std::unique_ptr<Cursor> cursor_;  // null until Open()
 
   // Without the index: the next slot to search, and the best keys so far. They
   // are one more than the page holds, to tell where the next page begins.

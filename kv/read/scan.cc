@@ -1,6 +1,7 @@
 #include "kv/read/scan.h"
 
 #include <algorithm>
+#include <bitset>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -11,9 +12,10 @@
 #include "kv/base/page_key.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/index/index_search.h"
 #include "kv/read/joined_hash.h"
 #include "kv/read/page_rules.h"
-#include "kv/slots/slot_page.h"
+#include "kv/request/range.h"
 #include "kv/slots/slots.h"
 
 namespace kv739::kv {
@@ -77,8 +79,9 @@ class Pager {
                                SlotBegin(group, request.end_slot),
                                CacheUseOf(request))) {}
 
-  absl::Status Run() {
-    absl::Status status = rules_.Read(view_, group_, request_);
+  absl::Status Run(const SlotTable* table) {
+    absl::Status status = rules_.Read(view_, group_, table, request_);
+    if (status.ok() && table != nullptr) status = FindSlots(table->function);
     if (!status.ok()) return status;
     FindFirstIntent();
     status = Collect();
@@ -90,6 +93,26 @@ class Pager {
   }
 
  private:
+  absl::Status FindSlots(SlotFunction function) {
+    // A seek costs at least as much as this many records of the index.
+    constexpr uint32_t kIndexKeysOfSeek = 8;
+    const uint32_t seeks =
+        std::min(request_.end_slot - request_.slot - 1, kMaxScanSeeks);
+    // The index has no pages, and these can outlive their owners.
+    if (request_.prefix.empty() || request_.kinds > KeyKinds::kLong ||
+        seeks == 0) {
+      return absl::OkStatus();
+    }
+    if (const auto slot = SlotOfPrefix(function, request_.prefix)) {
+      slots_.reset().set(*slot);
+      return absl::OkStatus();
+    }
+    const auto found = FindSlotsOfPrefix(
+        view_, group_, function, request_.prefix, kIndexKeysOfSeek * seeks);
+    if (found.ok()) slots_ = *found;
+    return found.status();
+  }
+
   void FindFirstIntent() {
     const Place start(request_.slot, request_.from);
     for (const absl::string_view key : rules_.held_keys()) {
@@ -104,10 +127,10 @@ class Pager {
   absl::Status Collect() {
     // What ends the page sooner says where.
     EndAt(request_.end_slot, "");
-    if (!Seek(request_.slot, std::max(request_.from, selection_.first()))) {
+    uint32_t slot = request_.slot;
+    if (!Seek(&slot, std::max(request_.from, selection_.first()))) {
       return absl::OkStatus();
     }
-    uint32_t slot = request_.slot;
     while (cursor_->Valid()) {
       uint32_t at = 0;
       absl::string_view key;
@@ -115,7 +138,7 @@ class Pager {
         return Damaged(group_, "key");
       if (at != slot && key < selection_.first()) {
         slot = at;
-        if (!Seek(slot, selection_.first())) break;
+        if (!Seek(&slot, selection_.first())) break;
         continue;
       }
       slot = at;
@@ -123,8 +146,7 @@ class Pager {
         // A page cannot end here: clients find a position's slot from its key.
         if (const std::optional<std::string> next = selection_.After(key)) {
           cursor_->Seek(SlotBegin(group_, slot) + *next);
-        } else if (++slot >= request_.end_slot ||
-                   !Seek(slot, selection_.first())) {
+        } else if (++slot; !Seek(&slot, selection_.first())) {
           break;
         }
         continue;
@@ -151,15 +173,19 @@ class Pager {
     page_->next_slot = slot;
     page_->next_from = std::string(from);
   }
-  // False: it was done often enough, the page is over.
-  bool Seek(uint32_t slot, const std::string& from) {
+  // Moves `*slot` on to one that may have keys. False: the page is over.
+  bool Seek(uint32_t* slot, absl::string_view from) {
+    for (; *slot < request_.end_slot && !slots_[*slot]; ++*slot) {
+      from = selection_.first();
+    }
+    if (*slot >= request_.end_slot) return false;
     if (page_->seeks == kMaxScanSeeks ||
         (page_->seeks > 0 && request_.out_of_time && request_.out_of_time())) {
-      EndAt(slot, from == selection_.first() ? "" : from);
+      EndAt(*slot, from == selection_.first() ? "" : from);
       return false;
     }
     ++page_->seeks;
-    cursor_->Seek(SlotBegin(group_, slot) + from);
+    cursor_->Seek(absl::StrCat(SlotBegin(group_, *slot), from));
     return true;
   }
   absl::Status Take(uint32_t slot, absl::string_view key, bool* full) {
@@ -212,26 +238,15 @@ class Pager {
   uint64_t read_ = 0;
   uint32_t expired_ = 0;
   PageRules rules_;
+  std::bitset<kSlotCount> slots_ = ~std::bitset<kSlotCount>();  // to search
   std::optional<Place> intent_;  // the first that the page must wait for
   const std::unique_ptr<Cursor> cursor_;
 };
 
-// As ServedSlots::EndOfServed(), as the view has it.
-absl::StatusOr<uint32_t> StoredEnd(const View& view, GroupId group,
-                                   uint32_t slot, uint32_t end) {
-  const absl::StatusOr<std::shared_ptr<const SlotTable>> table =
-      ReadSlotTable(view, group);
-  if (!table.ok()) return table.status();
-  if (*table == nullptr) return end;
-  while (slot < end && (*table)->served[slot]) ++slot;
-  return slot;
-}
-
 }  // namespace
 
-absl::Status ScanGroup(const View& view, GroupId group,
-                       const ScanRequest& request, ScanPage* page,
-                       const ServedSlots* served) {
+absl::Status ScanGroup(const View& view, GroupId group, const SlotTable* table,
+                       const ScanRequest& request, ScanPage* page) {
   // The group may have been taken from this store meanwhile; that there are no
   // keys would not be true then.
   std::string record;
@@ -241,27 +256,18 @@ absl::Status ScanGroup(const View& view, GroupId group,
   page->group = group;
   page->serial = meta->last_version;
   const uint32_t end = std::min(request.end_slot, kSlotCount);
-  std::optional<uint32_t> end_of_served;
-  if (served != nullptr) {
-    end_of_served = served->EndOfServed(meta->applied.index, request.slot, end);
-  }
-  if (!end_of_served) {
-    const absl::StatusOr<uint32_t> stored =
-        StoredEnd(view, group, request.slot, end);
-    if (!stored.ok()) return stored.status();
-    end_of_served = *stored;
-  }
-  if (*end_of_served == request.slot && request.slot < end) {
+  uint32_t end_of_served = table == nullptr ? end : request.slot;
+  while (end_of_served < end && table->served[end_of_served]) ++end_of_served;
+  if (end_of_served == request.slot && request.slot < end) {
     page->served = false;
     page->more = true;
     page->next_slot = request.slot;
     page->next_from = request.from;
     return absl::OkStatus();
   }
-  if (*end_of_served == end) return Pager(view, group, request, page).Run();
   ScanRequest of_served = request;
-  of_served.end_slot = *end_of_served;
-  return Pager(view, group, of_served, page).Run();
+  of_served.end_slot = end_of_served;
+  return Pager(view, group, of_served, page).Run(table);
 }
 
 }  // namespace kv739::kv

@@ -19,16 +19,15 @@ namespace kv739::kv {
 // keys alone are wanted,
 inline constexpr uint64_t kMaxScanReadBytes = 4 << 20;
 // ... and places that are looked for: a prefix may match few keys, and is
-// looked for in each slot.
+// looked for in each slot that the index does not rule out.
 inline constexpr uint32_t kMaxScanSeeks = 512;
 
-class ServedSlots;
+struct SlotTable;
 
-// See StateMachine::Scan(). `served`, if there is one, saves a look at the
-// group's slots in the store.
+// See StateReader::Scan(). `table` is the view's, or null if it has none.
 absl::Status ScanGroup(const View& view, raft::GroupId group,
-                       const ScanRequest& request, ScanPage* page,
-                       const ServedSlots* served = nullptr);
+                       const SlotTable* table, const ScanRequest& request,
+                       ScanPage* page);
 
 }  // namespace kv739::kv
 

@@ -171,7 +171,9 @@ absl::StatusOr<Version> StateReader::StoredLastVersion() const {
 
 absl::Status StateReader::Scan(const View& view, const ScanRequest& request,
                                ScanPage* page) const {
-  return ScanGroup(view, group_, request, page, &served_);
+  const auto table = SlotsIn(view);
+  if (!table.ok()) return table.status();
+  return ScanGroup(view, group_, table->get(), request, page);
 }
 
 absl::StatusOr<raft::LogPosition> StateReader::durable() const {

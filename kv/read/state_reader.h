@@ -13,6 +13,7 @@
 #include "absl/types/span.h"
 #include "kv/base/item.h"
 #include "kv/read/scan.h"
+#include "kv/read/slot_table_cache.h"
 #include "kv/slots/slots.h"
 #include "kv/store/engine.h"
 #include "raft/types.h"
@@ -59,6 +60,11 @@ class StateReader {
   // view has nothing of the group.
   absl::Status Scan(const View& view, const ScanRequest& request,
                     ScanPage* page) const;
+  // The group's table as the view has it; null if it has none.
+  absl::StatusOr<std::shared_ptr<const SlotTable>> SlotsIn(
+      const View& view) const {
+    return tables_.Read(view, group_);
+  }
 
   // Applied position that a crash now would leave behind. NOT_FOUND when it
   // would leave nothing: Create() has not been flushed.
@@ -95,6 +101,8 @@ class StateReader {
   template <typename Store>
   absl::StatusOr<Value> GetFrom(const Store& store, SlotFunction function,
                                 absl::string_view key) const;
+
+  mutable SlotTableCache tables_;
 };
 
 }  // namespace kv739::kv

@@ -13,8 +13,8 @@ absl::StatusOr<Result> ReadKeysOfView(const View& view, const SlotTable& slots,
                                       const Request& request) {
   const raft::GroupId group = request.group;
   PageRules rules;
-  absl::Status status =
-      rules.Read(view, group, {.passes_intents = true, .in_view = true});
+  absl::Status status = rules.Read(view, group, &slots,
+                                   {.passes_intents = true, .in_view = true});
   bool served = true;
   std::string record;
   std::string joined;

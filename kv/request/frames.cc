@@ -15,6 +15,7 @@ namespace {
 constexpr uint8_t kStaleFlag = 1;
 constexpr uint8_t kWithoutValuesFlag = 2;  // a scan of keys; Takes::kNothing
 constexpr uint8_t kRequesterSessionFlag = 4;
+constexpr uint8_t kCountFlag = 4;  // of a range, which has no session
 // A scan of one slot, a request for one group, or Takes::kText.
 constexpr uint8_t kNarrowFlag = 8;
 constexpr uint8_t kRestoreFlag = 16;
@@ -30,6 +31,8 @@ constexpr uint8_t kDetailsFlag = 16;
 constexpr uint8_t kReadFloorFlag = 32;  // only for session reads
 constexpr uint8_t kRangeFlag = 64;
 constexpr uint8_t kTypesFlag = 128;
+// Beside the method of a range: a count follows its slots.
+constexpr uint8_t kCountedFlag = 128;
 
 bool ReadVarint32(Reader* in, uint32_t* out) {
   uint64_t number = 0;
@@ -86,6 +89,7 @@ bool ReadRange(uint8_t flags, Reader* in, Request* request) {
   range.from.swap(request->key);
   range.keys_only = (flags & kWithoutValuesFlag) != 0;
   range.reverse = (flags & kReverseFlag) != 0;
+  range.counts = (flags & kCountFlag) != 0 && !range.reverse;
   request->to_group = (flags & kNarrowFlag) != 0;
   return ReadString(in, &range.to) && ReadVarint32(in, &range.max_keys) &&
          ReadVarint32(in, &range.max_bytes) &&
@@ -163,9 +167,20 @@ bool ReadPage(Reader* in, ScanPage* page) {
   return true;
 }
 
+void AppendRangeDetails(const ScanPage& page, std::string* out) {
+  out->push_back(static_cast<char>(static_cast<uint8_t>(*page.method) |
+                                   (page.count ? kCountedFlag : 0)));
+  AppendBytes(out, page.served_slots);
+  if (page.count) AppendVarint(out, *page.count);
+}
+
 bool ReadRangeDetails(Reader* in, ScanPage* page) {
-  return in->Enum(RangeMethod::kLast, &page->method.emplace()) &&
-         ReadString(in, &page->served_slots);
+  uint8_t method = 0;
+  if (!in->Byte(&method)) return false;
+  page->method = static_cast<RangeMethod>(method & ~kCountedFlag);
+  return page->method <= RangeMethod::kLast &&
+         ReadString(in, &page->served_slots) &&
+         ((method & kCountedFlag) == 0 || in->Varint(&page->count.emplace()));
 }
 
 bool HasTypes(const Result& result) {
@@ -213,6 +228,7 @@ void AppendRequest(const Request& request, const Attempt& attempt,
       (request.restore != 0 ? kRestoreFlag : 0) |
       (request.at_least ? kAtLeastFlag : 0) | (extended ? kExtensionFlag : 0) |
       (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
+      (scan != nullptr && scan->counts ? kCountFlag : 0) |
       (attempt.requester_session ? kRequesterSessionFlag : 0)));
   if (request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
@@ -259,7 +275,8 @@ bool ReadRequest(Reader* in, Request* request, Attempt* attempt) {
       !in->Bytes(&attempt->requester) || !ReadString(in, &request->key)) {
     return false;
   }
-  attempt->requester_session = (flags & kRequesterSessionFlag) != 0;
+  attempt->requester_session =
+      (flags & kRequesterSessionFlag) != 0 && !request->IsRange();
   if (request->action == Action::kOpenSession) {
     uint64_t group = 0;
     if (!in->Varint(&group)) return false;
@@ -317,10 +334,7 @@ void EncodeResult(const Result& result, std::string* out,
   } else if (result.page) {
     AppendPage(*result.page, out);
     if (details) AppendPageDetails(*result.page, out);
-    if (range) {
-      out->push_back(static_cast<char>(*result.page->method));
-      AppendBytes(out, result.page->served_slots);
-    }
+    if (range) AppendRangeDetails(*result.page, out);
   } else {
     const auto& [value, version, ttl_ms, expiry, type] = result.item();
     AppendFixed64(out, version);

@@ -47,6 +47,8 @@ KeyWalk::KeyWalk(Kind kind, Request first, uint64_t limit)
       left_(limit == 0 ? UINT64_MAX : limit),
       more_(position_.slot < kSlotCount) {
   if (kind != Kind::kList) position_.keys_only = true;
+  position_.counts = kind == Kind::kCount && request_.IsRange() &&
+                     !position_.reverse && limit == 0;
   if (kind != Kind::kDelete) return;
   request_.stale = position_.reverse = false;
   request_.extension = Extend();  // long keys are deleted too
@@ -85,6 +87,7 @@ void KeyWalk::AddPage(const ScanPage& page) {
   method_ = std::max(method_, page.method.value_or(method_));
   more_ = page.more;
   after_page_ = {page.next_slot, page.next_from};
+  found_ += page.count.value_or(0);
   for (const ScanPage::Entry& entry : page.entries) {
     if (left_ == 0 || !Includes(entry.key)) continue;
     --left_;

@@ -55,7 +55,8 @@ class KeyDeletion {
 
 class KeyWalk {
  public:
-  // Only a listing reads values. A deletion is never stale or in reverse.
+  // Only a listing reads values, and the pages of a count may lack the keys. A
+  // deletion is never stale or in reverse.
   enum class Kind : uint8_t { kList, kCount, kDelete };
 
   // `first` asks for the first page of a scan or a range. The walk ends after

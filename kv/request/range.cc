@@ -48,17 +48,11 @@ const char* NameOf(RangeMethod method) {
 const char* AdviceFor(RangeMethod method) {
   if (!IsSlow(method)) return "";
   if (method == RangeMethod::kIndexIncomplete) {
-    return "each page searched all slots, because the index of the namespace "
-           "is still being built; `kv739 namespace list` shows when it is "
-           "ready";
+    return "each page searched all slots, because the key index is still being "
+           "built; that pauses while a server is short of disk space";
   }
-  return "each page searched all slots; pages are fast if there is an upper "
-         "bound "
-         "or a prefix, and the range lies within a sorted namespace (--sorted "
-         "of "
-         "`kv739 namespace add` or `set`), or within one {tag} of a cluster "
-         "with "
-         "hash tags";
+  return "each page searched all slots, because these keys have no index; turn "
+         "storage.key_index on, and upgrade all servers";
 }
 
 }  // namespace kv739::kv

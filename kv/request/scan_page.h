@@ -38,6 +38,10 @@ struct ScanRequest {
   // A range has the keys of [from, to), and uses neither `slot` nor `prefix`.
   std::string to;  // empty: no upper bound
   bool reverse = false;
+  // Of a range that is not in reverse: the page has a count instead of entries.
+  bool counts = false;
+  // For the client only: the page must be of one group, and have its serial.
+  bool of_one_group = false;
   // For the client only: the next position must have at most kMaxKeyBytes.
   bool short_position = false;
   // The server sets the rest.
@@ -67,8 +71,8 @@ struct ScanRequest {
 // the wire.
 enum class RangeMethod : uint8_t {
   kTag = 0,              // in the one slot of a hash tag
-  kIndex = 1,            // in the index of a sorted namespace
-  kIndexIncomplete = 2,  // in all slots, because that index is being built
+  kIndex = 1,            // in the index
+  kIndexIncomplete = 2,  // in all slots, because the index is being built
   kAllSlots = 3,
   kLast = kAllSlots,
 };
@@ -82,6 +86,9 @@ struct ScanPage {
     }
   };
   std::vector<Entry> entries;
+  // See ScanRequest::counts. A group that lacks the index sends an empty page
+  // without it.
+  std::optional<uint64_t> count;
   uint64_t bytes = 0;  // of the entries
   uint32_t seeks = 0;
   // False: the group does not serve the first slot, and the page is empty. One

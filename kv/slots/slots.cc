@@ -631,25 +631,11 @@ void ServedSlots::Unsettle() {
   generation_.store(generation | 1, std::memory_order_release);
 }
 
-std::optional<uint32_t> ServedSlots::EndOfServed(raft::Index applied,
-                                                 uint32_t slot,
-                                                 uint32_t end) const {
-  const uint64_t generation = this->generation();
-  if (generation == 0) return end;
-  if (generation % 2 != 0 || applied.value() < since_.load()) {
-    return std::nullopt;
-  }
-  while (slot < end && Has(static_cast<Slot>(slot))) ++slot;
-  if (this->generation() != generation) return std::nullopt;
-  return slot;
-}
-
-void ServedSlots::Set(const SlotTable* table, raft::Index at) {
+void ServedSlots::Set(const SlotTable* table) {
   Unsettle();
   if (table != nullptr) {
     function_.store(table->function, std::memory_order_relaxed);
   }
-  since_.store(at.value(), std::memory_order_release);
   for (size_t n = 0; n < words_.size(); ++n) {
     uint64_t word = ~uint64_t{0};
     for (size_t bit = 0; table != nullptr && bit < 64; ++bit) {

@@ -250,21 +250,14 @@ class ServedSlots {
   uint64_t generation() const {
     return generation_.load(std::memory_order_acquire);
   }
-  // The first slot of [slot, end) that the state at `applied` does not serve,
-  // or `end`. None: that state has an older table, or another one is coming;
-  // ask the store.
-  std::optional<uint32_t> EndOfServed(raft::Index applied, uint32_t slot,
-                                      uint32_t end) const;
   // These are the applying thread's.
-  // Once the engine has the batch, which was applied at `at`. Null: there is no
-  // table.
-  void Set(const SlotTable* table, raft::Index at);
+  // Once the engine has the batch. Null: there is no table.
+  void Set(const SlotTable* table);
   // Before the engine gets another state: odd until the next Set().
   void Unsettle();
 
  private:
   std::array<std::atomic<uint64_t>, kSlotCount / 64> words_;
-  std::atomic<uint64_t> since_{0};  // index of the entry that made it
   std::atomic<uint64_t> generation_{0};
   std::atomic<SlotFunction> function_{SlotFunction::kHash};
 };

@@ -98,7 +98,7 @@ bool IsRecord(raft::GroupId group, absl::string_view key,
       return ParseNumberedKey(key, &number) && DecodeFeedEvent(value, &event);
     }
     case Space::kSortedKeys:
-      return key.size() > kIndexKeyStart && value.empty();
+      return key.size() > kIndexKeyStart && DecodeIndexRecord(value);
     case Space::kPrepared:
       return ParseNumberedKey(key, &number) &&
              DecodePrepared(raft::Index(number), value) != nullptr;

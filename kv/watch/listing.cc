@@ -52,7 +52,8 @@ void Listing::RequestPages(absl::FunctionRef<uint64_t(Request)> send,
                                       .prefix = prefix_,
                                       .max_keys = exact_ ? 1U : 0U,
                                       .max_bytes = max_bytes,
-                                      .one_slot = slot_.has_value()}));
+                                      .one_slot = slot_.has_value(),
+                                      .of_one_group = true}));
   }
 }
 

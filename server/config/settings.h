@@ -79,6 +79,7 @@ struct Settings {
   uint64_t max_peer_queue_bytes = 64 << 20;
   uint32_t max_views = 64;
   // storage:
+  bool key_index = true;
   uint64_t wal_segment_bytes = 64 << 20;
   uint32_t wal_spare_segments = 1;
   uint64_t wal_cache_bytes = 32 << 20;

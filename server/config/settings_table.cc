@@ -153,6 +153,9 @@ std::vector<Setting> MakeTable() {
      "Maximum open views per group; 0 turns views off. With authentication, one\n"
      "caller may hold half of them."},
 
+    {"storage", "key_index", BoolSetting{&S::key_index},
+     "Keep an index of all keys, for ranges, counts and scans of a prefix. With\n"
+     "false, only sorted namespaces have one. Use the same value on all servers."},
     {"storage", "wal_segment_bytes", Number(&S::wal_segment_bytes, Unit::kBytes, 4 * kMiB, kGiB),
      "Size of one WAL segment file. Must be a multiple of 4096. Segments are\n"
      "preallocated and reused. The default is smaller if the cluster file has more\n"

@@ -60,6 +60,7 @@ HostOptions MakeHostOptions(const Settings& settings, raft::NodeId self) {
   options.portable_keys = settings.portable_keys;
   options.transaction_bytes = settings.memory.transactions;
   options.piece_bytes = settings.redis_transaction_bytes;
+  options.key_index = settings.key_index;
   options.max_views = settings.max_views;
   options.view_bytes = settings.memory.views;
   auto ticks = [&](uint64_t seconds) {

@@ -49,18 +49,20 @@ std::optional<kv::Result> ScanQueue::Step(
     return *std::move(read);
   }
   auto page = std::make_shared<kv::ScanPage>();
-  if (scan.IsScan()) {
-    kv::ScanRequest request = *scan.scan;
-    request.out_of_time = out_of_time;
-    const absl::Status status =
-        request.in_view ? kv::ScanGroup(*view, scan.group, request, page.get())
-                        : waiting->machine->Scan(*view, request, page.get());
-    *work += page->work();
-    return ResultOfPage(status, std::move(page), scan, turn);
-  }
   if (waiting->range == nullptr) {
-    waiting->range =
-        std::make_unique<kv::RangeRead>(engine_, view, scan.group, *scan.scan);
+    const auto table =
+        scan.scan->in_view ? waiting->slots : waiting->machine->SlotsIn(*view);
+    if (!table.ok()) return ResultOfPage(table.status(), nullptr, scan, turn);
+    if (scan.IsScan()) {
+      kv::ScanRequest request = *scan.scan;
+      request.out_of_time = out_of_time;
+      const absl::Status status =
+          kv::ScanGroup(*view, scan.group, table->get(), request, page.get());
+      *work += page->work();
+      return ResultOfPage(status, std::move(page), scan, turn);
+    }
+    waiting->range = std::make_unique<kv::RangeRead>(engine_, view, scan.group,
+                                                     *table, *scan.scan);
   }
   const absl::StatusOr<bool> done = waiting->range->Step(out_of_time);
   *work += waiting->range->work();

@@ -87,6 +87,7 @@ struct HostOptions {
   uint64_t piece_bytes = 256 << 20;  // of the large transactions of a group
   uint32_t max_views = 64;           // of a group
   uint64_t view_bytes = 64 << 20;    // see ViewMemory
+  bool key_index = false;  // of all keys, not only of sorted namespaces
   // Of one entry that fills or sweeps the key index; at least 1.
   size_t index_step_keys = kv::kKeysOfIndexEntry;
   kv::Millis expiry_sweep_ms = 600'000;  // the shortest pause between sweeps

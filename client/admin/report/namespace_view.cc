@@ -24,9 +24,9 @@ std::optional<double> NamespaceView::UsedShare() const {
 }
 
 const char* NamespaceView::IndexState() const {
-  if (!settings.sorted()) return "off";
   if (!usage) return "unknown";
-  return usage->indexed() ? "ready" : "building";
+  if (usage->indexed()) return "ready";
+  return settings.sorted() ? "building" : "off";
 }
 
 std::vector<NamespaceView> BuildNamespaces(const ClusterAnswers& answers) {

@@ -16,7 +16,7 @@ namespace kv739::command {
 class PrefixDeletion {
  public:
   explicit PrefixDeletion(kv::Request first)
-      : scan_(kv::KeyWalk::Kind::kCount, std::move(first)) {}
+      : scan_(kv::KeyWalk::Kind::kList, WithoutValues(std::move(first))) {}
 
   bool done() const { return scan_.done() && pages_.empty(); }
 
@@ -53,6 +53,11 @@ class PrefixDeletion {
     client::PendingRequest request;
     kv::KeyDeletion deletion;
   };
+
+  static kv::Request WithoutValues(kv::Request request) {
+    request.scan->keys_only = true;
+    return request;
+  }
 
   int AwaitOldest() {
     kv::Result result;

@@ -99,10 +99,8 @@ std::vector<UsageReport::Item> GroupUsage::Report() {
   std::vector<UsageReport::Item> items;
   items.reserve(accounts_.size());
   for (UsageAccount& account : accounts_) {
-    const kv::SortedPrefix* const sorted =
-        kv::FindByPrefix(index.prefixes, account.prefix);
     items.push_back(
-        account.Report(sorted != nullptr && !sorted->fill, moving_));
+        account.Report(index.IsCompleteFor(account.prefix), moving_));
   }
   return items;
 }

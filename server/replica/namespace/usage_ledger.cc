@@ -90,7 +90,7 @@ std::vector<NamespaceStats> UsageLedger::Stats(
   for (const kv::Namespace& one : map.namespaces) {
     const Share total = TotalOf(one.prefix);
     stats.push_back({one.name, total.usage, IsSettled(total.settled),
-                     one.sorted && total.indexed == groups_.size()});
+                     !groups_.empty() && total.indexed == groups_.size()});
   }
   return stats;
 }

@@ -165,8 +165,8 @@ TEST_P(ScanTest, NeighboursAndSessionsAreNotSeen) {
 
 TEST_P(ScanTest, AGroupThatIsGoneIsNotEmpty) {
   ScanPage page;
-  const absl::Status status =
-      ScanGroup(*group_.engine().NewView(), raft::GroupId(99), {}, &page);
+  const absl::Status status = ScanGroup(*group_.engine().NewView(),
+                                        raft::GroupId(99), nullptr, {}, &page);
   EXPECT_TRUE(absl::IsNotFound(status)) << status;
 }
 
@@ -352,7 +352,7 @@ TEST_P(ScanTest, APageIsOfOneMomentWhateverIsWrittenMeanwhile) {
   do {
     ScanPage page;
     const absl::Status status =
-        ScanGroup(*group_.engine().NewView(), kGroup, {}, &page);
+        ScanGroup(*group_.engine().NewView(), kGroup, nullptr, {}, &page);
     ASSERT_TRUE(status.ok()) << status;
     ASSERT_EQ(page.entries.size(), static_cast<size_t>(kKeys));
     const int first = std::stoi(page.entries.front().value);

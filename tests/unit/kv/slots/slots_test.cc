@@ -365,24 +365,16 @@ TEST(Slots, ServedSlotsShowATable) {
   ServedSlots served;
   EXPECT_EQ(served.generation(), 0u);
   EXPECT_TRUE(served.Has(0) && served.Has(4095));
-  EXPECT_EQ(served.EndOfServed(raft::Index(), 9, 4096), 4096u);
   const SlotTable table = Adopted({0, 63, 64, 4095});
-  served.Set(&table, raft::Index(7));
+  served.Set(&table);
   for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
     EXPECT_EQ(served.Has(static_cast<Slot>(slot)), table.served[slot]) << slot;
   }
   EXPECT_EQ(served.generation(), 2u);
-  const raft::Index at(7);
-  EXPECT_EQ(served.EndOfServed(at, 63, 4096), 65u);
-  EXPECT_EQ(served.EndOfServed(at, 63, 64), 64u);
-  EXPECT_EQ(served.EndOfServed(at, 1, 64), 1u);
-  // It had another table then.
-  EXPECT_FALSE(served.EndOfServed(raft::Index(6), 63, 64));
   served.Unsettle();
-  EXPECT_FALSE(served.EndOfServed(at, 63, 64));
   served.Unsettle();
   EXPECT_EQ(served.generation(), 3u);
-  served.Set(nullptr, at);
+  served.Set(nullptr);
   EXPECT_EQ(served.generation(), 4u);
   EXPECT_TRUE(served.Has(1));
 }
@@ -560,7 +552,7 @@ TEST_P(SlotStateTest, ADamagedTableIsDataLoss) {
   EXPECT_EQ(group_.Get(five_), "5");
   ScanPage page;
   EXPECT_TRUE(absl::IsDataLoss(
-      ScanGroup(*group_.engine().NewView(), group_.id(), {}, &page)));
+      group_.machine().Scan(*group_.engine().NewView(), {}, &page)));
 }
 
 TEST_P(SlotStateTest, PagesRefuseWhatIsNoCursorOrNoMove) {
