@@ -1,6 +1,6 @@
 // The keys of pages, which hold what does not fit into the value of their
 // owner. They are longer than any key of the released calls, and begin with
-// bytes that no Redis key has. This is a stored format.
+// bytes that no Redis key may have. This is a stored format.
 #ifndef KV739_KV_BASE_PAGE_KEY_H_
 #define KV739_KV_BASE_PAGE_KEY_H_
 

@@ -35,6 +35,14 @@ Slot HashSlotOf(absl::string_view key);
 // nothing.
 Slot TagSlotOf(absl::string_view key);
 
+// What the stored keys of Redis's databases 1 to 15 begin with
+// (kv/request/redis_key_names.h). The numbers are on disk and on the wire.
+enum class RedisPrefix : uint8_t {
+  kShort = 0,  // two bytes, as before feature level 15
+  kLong = 1,   // too long to occur by chance
+  kLast = kLong,
+};
+
 // What this program knows, see ClusterMap::feature_level.
 //  15  a cluster opens without its absent servers
 inline constexpr uint32_t kFeatureLevel = 15;
@@ -89,7 +97,7 @@ inline constexpr size_t kMostServersOfFullMesh = 15;
 inline constexpr uint32_t kMaxKeyBytes = 256;
 inline constexpr uint32_t kMaxValueBytes = 1'024'000;
 // Of a long key: 4,096 bytes and the prefix of a Redis database.
-inline constexpr uint32_t kMaxLongKeyBytes = 4098;
+inline constexpr uint32_t kMaxLongKeyBytes = 4107;
 // From this size on, a value is shared instead of copied where that is
 // possible, and smaller requests and results may overtake it.
 inline constexpr uint32_t kLargeValueBytes = 8 << 10;

@@ -175,6 +175,7 @@ struct ClusterMap {
   uint32_t keep_spares = 0;  // see ClusterFile
   // The x509::RevocationId() of each revoked certificate, sorted. Only grows.
   std::vector<std::string> revocations;
+  RedisPrefix redis_prefix = RedisPrefix::kShort;  // counts once it has opened
 
   bool operator==(const ClusterMap&) const = default;
 

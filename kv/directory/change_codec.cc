@@ -39,6 +39,9 @@ constexpr auto kSettled = [](auto& c) {
 constexpr auto kRaise = [](auto& c) {
   return Seq(c.level, c.epoch, Fixed(c.generation));
 };
+constexpr auto kIsOldRaise = [](auto& c) {
+  return !c.some_absent && !c.is_new;
+};
 constexpr auto kForm = [](auto& c) {
   return Seq(c.id, Fixed(c.seed), NodeList(c.target));
 };
@@ -56,7 +59,7 @@ constexpr auto kChange = [](auto& change) {
     Case<GroupSettled>(6, [](auto& c) { return Seq(kSettled(c), c.released); },
                        [](auto& c) { return c.released != 0; }),
     Case<RaiseLevel>(7, [](auto& c) { return Seq(c.level, c.epoch); },
-                     [](auto& c) { return c.generation == 0 && !c.some_absent; }),
+                     [](auto& c) { return c.generation == 0 && kIsOldRaise(c); }),
     Case<StartMove>(8, [](auto& c) { return Seq(c.to, c.first, SlotList(c.slots)); }),
     Case<CancelMove>(9, [](auto& c) { return Seq(c.id); }),
     Case<MoveEnded>(10, [](auto& c) { return Seq(c.id, c.taken); }),
@@ -72,7 +75,7 @@ constexpr auto kChange = [](auto& change) {
     Case<RemoveToken>(18, [](auto& c) { return Seq(c.name); }),
     Case<AddSiblings>(19, kNothing),
     Case<RaiseLevel>(20, kRaise, [](auto& c) {
-      return c.generation != 0 && !c.await_restore && !c.some_absent; }),
+      return c.generation != 0 && !c.await_restore && kIsOldRaise(c); }),
     Case<RemoveNodes>(21, [](auto& c) {
       return Seq(NodeList(c.leaving), NodeList(c.staying), Targets(c.targets),
                  GroupIds(c.drained), GroupIds(c.kept), c.overlap); }),
@@ -80,7 +83,7 @@ constexpr auto kChange = [](auto& change) {
     Case<ChangeStandby>(35, kOneField),
     Case<RaiseLevel>(23, [](auto& c) {
       return Seq(kRaise(c), [&c](auto io) { return io.Set(c.await_restore, true); }); },
-                     [](auto& c) { return c.generation != 0 && !c.some_absent; }),
+                     [](auto& c) { return c.generation != 0 && kIsOldRaise(c); }),
     Case<ChangeRecovery>(24, kOneField),
     Case<SetZone>(25, [](auto& c) { return Seq(Fixed(c.node), c.zone); }),
     Case<SetLeaderZone>(26, [](auto& c) { return Seq(c.zone); }),
@@ -94,11 +97,12 @@ constexpr auto kChange = [](auto& change) {
     Case<SpreadOverHosts>(33, kNothing),
     Case<SetGroupSize>(34, [](auto& c) { return Seq(c.size); }),
     Case<RaiseLevel>(36, [](auto& c) {
-      return Seq(kRaise(c), c.await_restore,
-                 [&c](auto io) { return io.Set(c.some_absent, true); }); }),
+      return Seq(kRaise(c), c.await_restore, c.some_absent, c.is_new); },
+                     [](auto& c) { return !kIsOldRaise(c); }),
     Case<NoteAllHaveRun>(37, kNothing),
     Case<SetRespPort>(38, [](auto& c) { return Seq(Fixed(c.node), c.port); }),
     Case<SetKeptSpares>(39, [](auto& c) { return Seq(c.count); }),
+    Case<SetRedisPrefix>(45, [](auto& c) { return AtMost(c.prefix, RedisPrefix::kLast); }),
     Case<AddRevocations>(40, [](auto& c) { return List(c.ids, kOneField, kMaxRevocations); })));
   // clang-format on
 };

@@ -67,6 +67,10 @@ class Applier {
   absl::Status operator()(const SetTarget& change);
   absl::Status operator()(const GroupSettled& change);
   absl::Status operator()(const RaiseLevel& change);
+  absl::Status operator()(const SetRedisPrefix& change) {
+    map_.redis_prefix = change.prefix;
+    return absl::OkStatus();
+  }
   absl::Status operator()(const NoteAllHaveRun&) {
     map_.has_unseen_servers = false;
     return absl::OkStatus();

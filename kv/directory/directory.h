@@ -141,6 +141,12 @@ struct RaiseLevel {
   // Some nodes are absent, and may lack the level. A map that does not show
   // that all have run gets ClusterMap::has_unseen_servers.
   bool some_absent = false;
+  // No earlier release has served the cluster, so it gets RedisPrefix::kLong.
+  bool is_new = false;
+};
+// Stored keys stay as they are.
+struct SetRedisPrefix {
+  RedisPrefix prefix = RedisPrefix::kShort;
 };
 // Clears ClusterMap::has_unseen_servers.
 struct NoteAllHaveRun {};
@@ -311,7 +317,7 @@ using DirectoryChange =
                  ChangeRecovery, SetZone, SetLeaderZone, ExchangeNodes,
                  SetAddress, AddNamespace, ChangeNamespace, RemoveNamespace,
                  MarkNamespace, SpreadOverHosts, SetGroupSize, NoteAllHaveRun,
-                 SetRespPort, SetKeptSpares, AddRevocations>;
+                 SetRespPort, SetKeptSpares, AddRevocations, SetRedisPrefix>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

@@ -37,8 +37,9 @@ std::string SlotBits(const std::vector<bool>& slots) {
 }  // namespace
 
 RangeRead::RangeRead(const Engine* engine, std::shared_ptr<const View> view,
-                     raft::GroupId group, std::shared_ptr<const SlotTable> table,
- ScanRequest request)
+                     raft::GroupId group,
+                     std::shared_ptr<const SlotTable> table,
+                     ScanRequest request)
     : engine_(*engine),
       view_(std::move(view)),
       group_(group),
@@ -301,8 +302,10 @@ absl::StatusOr<bool> RangeRead::CountSome() {
       return true;
     }
     if (!valid) return true;
-    if (absl::StatusOr<bool> done = Count(key); !done.ok() || *done) return done;
-    if (last_key_.empty()) last_key_ = key;  // the page has advanced
+    if (absl::StatusOr<bool> done = Count(key); !done.ok() || *done)
+      return done;
+    if (last_key_.empty())
+      last_key_ = std::string(key);  // the page has advanced
     cursor_->Next();
   }
   return false;

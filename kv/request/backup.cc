@@ -86,6 +86,9 @@ struct BackupAuditText {
   std::string operator()(const RestoreNamespace& restored) const {
     return absl::StrCat("restore the namespace ", restored.settings.name);
   }
+  std::string operator()(const AdoptRedisPrefix& /*adopt*/) const {
+    return "set the prefix of Redis's databases";
+  }
   std::string operator()(const auto& /*other*/) const { return ""; }
 };
 

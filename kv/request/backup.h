@@ -141,6 +141,13 @@ struct RestoreNamespace {
   static auto Fields(auto& self) { return std::tie(self.settings); }
 };
 
+// For group 0: the cluster takes the prefix of the keys that it is given.
+struct AdoptRedisPrefix {
+  RedisPrefix prefix = RedisPrefix::kShort;
+
+  static auto Fields(auto& self) { return std::tie(self.prefix); }
+};
+
 // For group 0. A backup's id stands for a generation and a prefix. With `add`,
 // the cluster was restored from the first one. Otherwise the answer has a
 // rejection unless it was restored from any.
@@ -159,7 +166,7 @@ struct RestoredFrom {
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
-                 RestoredFrom, MakeCut, ChangeStandby>;
+                 RestoredFrom, MakeCut, ChangeStandby, AdoptRedisPrefix>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);

@@ -20,6 +20,9 @@ std::optional<Slot> SlotOfPrefix(SlotFunction function,
                                  absl::string_view prefix);
 
 inline bool IsSlow(RangeMethod method) { return method > RangeMethod::kIndex; }
+inline bool IsFast(const ScanPage& page) {
+  return page.method && !IsSlow(*page.method);
+}
 const char* NameOf(RangeMethod method);
 // Why the method is slow and how to avoid it; empty for a fast one.
 const char* AdviceFor(RangeMethod method);

@@ -33,7 +33,9 @@ uint32_t LowestLevelOf(const ClusterMap& map, const DirectoryChange& change) {
           change)) {
     return 8;
   }
-  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations>(change)) return 15;
+  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations, SetRedisPrefix>(
+          change))
+    return 15;
   return IsOneOf<ChangeStandby, SpreadOverHosts>(change) ? 14 : 0;
 }
 
@@ -56,6 +58,7 @@ void ApplyFirstRaise(const RaiseLevel& raise, ClusterMap* map) {
   if (map->feature_level >= 2) return;
   if (raise.level >= 6) map->restore.awaited = raise.await_restore;
   if (raise.level >= 14) map->spread_over_hosts = true;
+  if (raise.is_new) map->redis_prefix = RedisPrefix::kLong;
   map->has_unseen_servers =
       raise.some_absent && !KV739_PLANTED(M12_opening_hides_late_servers);
 }

@@ -204,7 +204,8 @@ class Replica {
   raft::SoftState soft_;
   RoleLog role_log_{group_};
   GroupKeeper keeper_;
-  ClusterPlanner planner_;  // of group 0
+  bool creates_cluster_ = false;  // it has proposed the first map
+  ClusterPlanner planner_;        // of group 0
   Retreat giving_way_;
   const bool had_data_ = !vacant();  // when it was made
   bool touched_ = false;

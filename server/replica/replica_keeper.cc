@@ -29,7 +29,9 @@ void Replica::Keep(const kv::ClusterMap& map,
                    absl::Span<const SpareNode> spares, uint64_t now_ticks,
                    DirectoryClient* directory) {
   if (group_ == kv::kDirectoryGroup && machine_->directory() == nullptr) {
+    if (core_->applied() < core_->last_index()) return;  // the log may have it
     // A new cluster: what the servers' files agree on becomes the directory.
+    creates_cluster_ = true;
     ProposeChange(kv::Bootstrap{map}, /*stops_old_servers=*/false);
     RaiseLevel(map, directory->levels());
     return;
@@ -103,6 +105,7 @@ void Replica::RaiseLevel(const kv::ClusterMap& map, const PeerLevels& levels) {
   if (raise != nullptr) {
     raise->generation = context_.random->Next() | 1;
     raise->await_restore = options_.await_restore;
+    raise->is_new = creates_cluster_ && raise->level >= 15;
   }
   ProposeChange(*change, raise != nullptr && raise->some_absent);
 }

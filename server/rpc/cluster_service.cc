@@ -185,6 +185,7 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
   out->set_groups_per_five(map.groups_per_five);
   out->set_group_size(map.group_size);
   out->set_keep_spares(map.keep_spares);
+  out->set_long_redis_prefix(map.redis_prefix == kv::RedisPrefix::kLong);
   for (const kv::NodeInfo& node : map.nodes) {
     v1::Node* n = out->add_nodes();
     n->set_id(node.id.value());

@@ -28,6 +28,7 @@ kv739_redis_test(first_request_test integration first_request.py)
 kv739_redis_test(redis_messages integration messages.py)
 kv739_redis_test(redis_collections integration stored_collections.py)
 kv739_redis_test(redis_large_hashes integration large_hashes.py)
+kv739_redis_test(redis_database_prefix integration database_prefix.py)
 kv739_redis_test(redis_watches integration watches.py)
 kv739_redis_test(redis_listener integration listener.py)
 kv739_redis_test(redis_sentinel integration sentinel.py

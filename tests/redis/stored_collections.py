@@ -162,7 +162,7 @@ class StoredCollections(unittest.TestCase):
         self.client.pipeline(("SELECT", 9), ("FLUSHDB",), ("SELECT", 0), ("DEL", "y/" + rest))
         restore = ["--escaped", "restore", "renamed", "--prefix"]
         self.assertIn("4098 bytes; the limit is 4096", self.cluster.kv739(
-            *restore, r"\xff\x09", "--as", "y/", may_fail=True).stderr)
+            *restore, r"\xff\x00kv739:db\x09", "--as", "y/", may_fail=True).stderr)
         self.cluster.kv739(*restore, "y/", "--as", "yy/")
         self.assertEqual(self.client.call("LLEN", "yy/" + rest), 1)
 

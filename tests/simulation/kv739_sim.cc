@@ -110,6 +110,7 @@ constexpr RareEvent kRareEvents[] = {
     {"crashes of backups and restores", &Result::program_crashes},
     {"range pages by tag", &Result::tag_pages},
     {"range pages by index", &Result::index_pages},
+    {"counted pages", &Result::counted_pages},
     {"range pages while an index is filled", &Result::filling_pages},
     {"range pages from all slots", &Result::slow_pages},
     {"index fills during moves", &Result::moving_fills},

@@ -119,6 +119,7 @@ struct Result {
   // Of ranges, namespaces and session reads.
   uint64_t tag_pages = 0;
   uint64_t index_pages = 0;
+  uint64_t counted_pages = 0;
   uint64_t filling_pages = 0;  // while the index was being filled
   uint64_t slow_pages = 0;     // the others
   uint64_t moving_fills = 0;   // steps of a group whose slots were moving

@@ -112,8 +112,9 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"views", 50, 0},
     {"standby", 60, 0},
     {"demotions", 60, 0},
-    {"overload", 0, 0},  // in one world of fifty
-    {"outages", 0, 0},   // the same
+    {"overload", 0, 0},   // in one world of fifty
+    {"outages", 0, 0},    // the same
+    {"key-index", 0, 0},  // in three worlds of four
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -137,6 +138,7 @@ constexpr uint64_t kViewStream = 0x71e3;
 constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr uint64_t kOverloadStream = 0x10ad;
 constexpr uint64_t kOutagesStream = 0x0da7e;
+constexpr uint64_t kKeyIndexStream = 0x1dec5;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -254,6 +256,7 @@ void ReconcileTightDisks(const Options& options, sim::SimRandom* random,
 // It is the only fault of its world, unless another kind was requested.
 void KeepAlone(Fault fault, const Options& options, Profile* p) {
   auto alone = decltype(p->faults)().set(static_cast<size_t>(fault));
+  alone.set(static_cast<size_t>(Fault::kKeyIndex));  // DrawKeyIndex() decides
   if (options.earlier != nullptr || (options.with & ~alone).any())
     Drop({fault}, p);
   if (p->has(fault)) p->faults = alone;
@@ -361,6 +364,14 @@ void DrawRanges(const Options& options, sim::SimRandom* random, Profile* p) {
   constexpr uint32_t kStepKeys[] = {1, 1, 2, 5, 0};
   p->index_step_keys = kStepKeys[random->Below(std::size(kStepKeys))];
   if (options.clients != 1) p->clients = std::max(p->clients, 2);
+}
+
+void DrawKeyIndex(const Options& options, Profile* p) {
+  constexpr auto kKind = static_cast<size_t>(Fault::kKeyIndex);
+  sim::SimRandom random(sim::SimRandom(options.seed + kKeyIndexStream).Next());
+  p->faults[kKind] =
+      (random.Chance(3, 4) && !options.without[kKind]) || options.with[kKind];
+  p->mixed_key_index = p->has(Fault::kRanges) && random.Chance(1, 2);
 }
 
 void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
@@ -486,6 +497,7 @@ std::string Profile::Describe() const {
   if (feed_backup_bytes != Profile().feed_backup_bytes) {
     absl::StrAppend(&text, " ", feed_backup_bytes, " bytes kept for backups,");
   }
+  if (has(Fault::kKeyIndex) && mixed_key_index) text += " mixed key index,";
   if (index_step_keys > 0) {
     absl::StrAppend(&text, " index steps of ", index_step_keys, ",");
   }
@@ -692,6 +704,7 @@ Profile DrawProfile(const Options& options) {
   }
   if (p.has(Fault::kOutages)) p.servers = p.servers < 5 ? 3 : 5;
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
+  DrawKeyIndex(options, &p);
   return p;
 }
 

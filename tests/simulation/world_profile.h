@@ -128,6 +128,7 @@ enum class Fault : uint8_t {
   kDemotions,  // see world_demotions.h
   kOverload,   // see world_overload.h
   kOutages,    // see world_outages.h
+  kKeyIndex,   // of all keys; see world_ranges.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
@@ -195,9 +196,14 @@ struct Profile {
   uint64_t feed_backup_bytes = uint64_t{8} << 30;
   bool await_restore = false;
   bool is_standby = false;
+  // Only every second server has that setting, so new leaders build the index.
+  bool mixed_key_index = false;
   uint32_t index_step_keys = 0;  // 0: the default
   uint64_t max_uncommitted_bytes = raft::Options().max_uncommitted_bytes;
 
+  bool IndexesAllKeys(int server) const {
+    return has(Fault::kKeyIndex) && (!mixed_key_index || server % 2 == 0);
+  }
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
   uint32_t first_group_size() const {
     return has(Fault::kGroupsOfThree) ? 3 : 5;

@@ -25,6 +25,8 @@ class WorldTest : public ::testing::Test {
   static Result Run(Options options) {
     // It would replace all other faults of a seed that once found a bug.
     options.without.set(static_cast<size_t>(Fault::kOutages));
+    // Its entries would change the course of such a seed.
+    options.without.set(static_cast<size_t>(Fault::kKeyIndex));
     Result result = Simulate(options);
     EXPECT_EQ(result.failure, "")
         << "seed " << options.seed << ": " << result.profile << "\n"
@@ -434,6 +436,12 @@ TEST_F(RangeWorldTest, SlotsMoveWhileAnIndexIsFilled) {
   const Result result = RunWith({Fault::kShuttle}, 3);
   EXPECT_GT(result.moving_fills, 0u);
   EXPECT_GT(result.swept, 0u);
+}
+
+TEST_F(RangeWorldTest, TheIndexOfAllKeysIsBuiltAndCounted) {
+  EXPECT_GT(RunWith({Fault::kKeyIndex, Fault::kShuttle, Fault::kTransfer}, 3)
+                .counted_pages,
+            0u);
 }
 
 TEST_F(RangeWorldTest, LeadersFailAndFollowersLag) {

@@ -284,7 +284,8 @@ CLI::Option* AddSortedFlag(CLI::App* verb, bool sorted,
         given->mutable_settings()->set_sorted(sorted);
         given->add_fields("sorted");
       },
-      sorted ? "Keep an index that makes ranges fast" : "Delete the index");
+      sorted ? "Index its keys even if storage.key_index is off"
+             : "Undo --sorted");
 }
 
 void AddNamespaceSettings(CLI::App* verb, NamespaceArguments* a) {
@@ -317,7 +318,7 @@ void AddNamespace(Command* app) {
 
   CLI::App* add = add_verb(
       "add", "Create a namespace",
-      {"kv739 namespace add orders --prefix orders/ --sorted --max-bytes 10GiB",
+      {"kv739 namespace add orders --prefix orders/ --max-bytes 10GiB",
        "kv739 namespace add cache --prefix cache/ --ttl 1h --max-ttl 7d"},
       kNamespaceAddHelp, NamespaceAdd);
   add->add_option("--prefix", *settings->mutable_prefix(),

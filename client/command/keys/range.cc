@@ -17,9 +17,7 @@ namespace {
 constexpr char kRangeHelp[] =
     "Prints keys in byte order, in the format of `scan`. FROM is the lower "
     "bound, also with --reverse; '' is no bound. --prefix and --after narrow "
-    "the range. A range is fast within a sorted "
-    "namespace or one {tag}; elsewhere each page searches all slots, and a "
-    "note says so.\n"
+    "the range. While the key index is being built or is off, a note says so.\n"
     "--delete needs both FROM and TO, or --prefix; with --prefix, an empty "
     "bound is still no bound. Like `del --prefix`, it "
     "asks for confirmation, needs --yes without a terminal, and is not atomic.";

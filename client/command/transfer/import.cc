@@ -51,7 +51,8 @@ void AddRedisOptions(CLI::App* verb, ImportArguments* a) {
   add("--redis-password-file", &a->redis_password_file,
       "File with the password (default: $REDISCLI_AUTH)");
   verb->add_option("--redis-into", a->redis_into,
-                   "Target database (default: that of the URL)")
+                   "Target database (default: that of the URL, or of each key "
+                   "of a file)")
       ->type_name("NUMBER")
       ->check(WholeNumber());
   add("--redis-ca", &a->redis_tls.ca,

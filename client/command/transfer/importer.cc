@@ -23,8 +23,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "client/api/requests.h"
 #include "client/command/base/progress.h"
 #include "client/command/transfer/bulk_writer.h"
+#include "client/command/transfer/database_keys.h"
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer/record_reader.h"
 #include "client/command/transfer/redis/redis_source.h"
@@ -33,7 +35,9 @@
 #include "kv/base/types.h"
 #include "kv/collection/consumer_groups.h"
 #include "kv/collection/members.h"
+#include "kv/request/backup.h"
 #include "kv/request/options.h"
+#include "kv/request/range.h"
 #include "kv/request/redis_key_names.h"
 #include "kv/text/text.h"
 
@@ -144,6 +148,11 @@ class Importer {
   absl::Status OpenRedis();
   absl::Status OpenFile();
   absl::Status OpenCluster();
+  absl::Status Execute(kv::Request request, kv::Result* result);
+  // Before the first key whose stored name depends on the cluster.
+  absl::Status LearnPrefix();
+  // Lets Redis clients find the keys of an older cluster's databases.
+  absl::Status AdoptShortPrefix();
   absl::Status CheckAndWrite();
   // Reads the input up to its end or to the first failure. Without a writer
   // it only checks.
@@ -190,8 +199,10 @@ class Importer {
   std::string name_;  // of the input, for messages
   ProgressLine progress_;
   std::optional<transfer::redis::Endpoint> redis_;  // otherwise a file
-  kv739::redis::Database database_ = 0;             // that gets the keys
-  bool checks_first_ = false;                       // in a pass of its own
+  kv739::redis::Database database_;                 // that gets the keys
+  bool knows_prefix_ = false;
+  transfer::DatabaseKeys database_keys_;
+  bool checks_first_ = false;  // in a pass of its own
   bool is_etcd_ = false;
   bool has_lines_ = false;
   size_t notes_shown_ = 0;
@@ -253,14 +264,13 @@ absl::Status Importer::OpenRedis() {
     return InputError(absl::StrCat("kv739 has no database ", into,
                                    "; choose 0 to 15 with --redis-into"));
   }
-  database_ = static_cast<kv739::redis::Database>(into);
-  prefix_ = kv739::redis::PrefixOf(database_);
+  database_.number = static_cast<uint8_t>(into);
   redis_ = *std::move(redis);
   return absl::OkStatus();
 }
 
 absl::Status Importer::OpenFile() {
-  if (!arguments_.redis_password_file.empty() || arguments_.redis_into >= 0 ||
+  if (!arguments_.redis_password_file.empty() || arguments_.redis_into > 0 ||
       arguments_.redis_tls != TlsFiles()) {
     return absl::InvalidArgumentError(
         "the --redis options need a URL, such as redis://HOST:PORT");
@@ -305,13 +315,84 @@ absl::Status Importer::OpenCluster() {
   return absl::OkStatus();
 }
 
+absl::Status Importer::Execute(kv::Request request, kv::Result* result) {
+  const int code = client::Execute(*context_.Data(), std::move(request),
+                                   static_cast<int>(absl::ToInt64Milliseconds(
+                                       context_.Timeout(kTransferTimeout))),
+                                   result);
+  if (code == KV739_OK) return absl::OkStatus();
+  return {kv739_is_retryable(code) != 0 ? absl::StatusCode::kUnavailable
+                                        : absl::StatusCode::kFailedPrecondition,
+          kv739_last_error()};
+}
+
+absl::Status Importer::LearnPrefix() {
+  if (std::exchange(knows_prefix_, true) || in_namespace())
+    return absl::OkStatus();
+  if (writer_) {
+    // Any read waits until a new cluster has opened, and chosen its prefix.
+    kv::Result read;
+    const absl::Status status = Execute({{kv::Action::kGet, "k"}}, &read);
+    if (absl::IsUnavailable(status)) return status;
+    const ClusterAnswers cluster = (*context_.Cluster())->Ask(kPerServer, {});
+    if (!cluster.map || cluster.map->feature_level() < kv::kOldestLevel)
+      return absl::UnavailableError("no server has sent the cluster map");
+    if (!cluster.map->long_redis_prefix())
+      database_.prefix = kv::RedisPrefix::kShort;
+  }
+  prefix_ = kv739::redis::PrefixOf(database_);
+  return absl::OkStatus();
+}
+
+absl::Status Importer::AdoptShortPrefix() {
+  constexpr auto kLong = kv::RedisPrefix::kLong;
+  const bool has_databases = database_keys_.has_short_databases();
+  if (database_.prefix != kLong ||
+      !(has_databases || database_keys_.has_short_scripts())) {
+    return absl::OkStatus();
+  }
+  kv::Result result;
+  absl::Status status =
+      Execute(kv::RangeRequest({.from = kv739::redis::ReservedPrefix(kLong, 1),
+                                .max_keys = 1,
+                                .keys_only = true,
+                                .to = kv739::redis::ReservedPrefix(
+                                    kLong, kv739::redis::kDatabases)}),
+              &result);
+  if (status.ok() && !result.page->entries.empty()) {
+    status = absl::FailedPreconditionError(
+        "this cluster's own databases 1 to 15 have keys; import it into a new "
+        "cluster, and copy each database from there with `kv739 import "
+        "redis://HOST:PORT/DATABASE`");
+  }
+  if (status.ok()) {
+    status =
+        Execute(kv::BackupRequestFor(raft::GroupId(0), kv::AdoptRedisPrefix()),
+                &result);
+  }
+  if (status.ok()) {
+    database_.prefix = kv::RedisPrefix::kShort;
+    ShowNote(
+        "it has keys of Redis from an older cluster, so this cluster now "
+        "stores its databases under that cluster's short prefix");
+  }
+  if (status.ok() || !has_databases) return absl::OkStatus();
+  return {
+      status.code(),
+      absl::StrCat(name_,
+                   ": it has keys of an older cluster's Redis databases, "
+                   "whose prefix this cluster cannot adopt: ",
+                   status.message(),
+                   ". If they are ordinary binary keys, add --redis-into 0")};
+}
+
 absl::Status Importer::Open() {
   absl::Status status =
       transfer::redis::IsUrl(arguments_.file) ? OpenRedis() : OpenFile();
   if (!status.ok()) return status;
   if (!arguments_.dry_run) status = OpenCluster();
   if (!status.ok()) return status;
-  if (database_ != 0 && in_namespace()) {
+  if (database_.number != 0 && in_namespace()) {
     return InputError(
         "a namespace has no Redis databases; add --redis-into 0 to import the "
         "keys under their own names");
@@ -335,9 +416,13 @@ absl::Status Importer::Open() {
 absl::Status Importer::CheckAndWrite() {
   if (!writer_) return Pass(nullptr);
   const std::streampos start = redis_ ? std::streampos(0) : in_->tellg();
-  if (start == std::streampos(-1)) return Pass(&*writer_);
+  if (start == std::streampos(-1)) {
+    const absl::Status status = Pass(&*writer_);
+    return status.ok() ? AdoptShortPrefix() : status;
+  }
   checks_first_ = true;
   absl::Status status = Pass(nullptr);
+  if (status.ok()) status = AdoptShortPrefix();
   if (!status.ok()) return status;
   checked_ = std::exchange(read_, {});
   expired_ = 0;
@@ -424,6 +509,15 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     ++read_.vanished;
     return false;
   }
+  if (database_.number != 0 || record->key.starts_with('\xff')) {
+    if (absl::Status s = LearnPrefix(); !s.ok()) return s;
+    // The keys of a file have their stored names.
+    if (!redis_ && !in_namespace() && arguments_.redis_into < 0) {
+      if (!checked_) database_keys_.Add(record->key);
+      if (database_.prefix == kv::RedisPrefix::kShort)
+        transfer::ShortenDatabasePrefix(&record->key);
+    }
+  }
   if (record->offset == 0) is_expired_ = !SetTimeLeft(record);
   if (!record->bad()) record->problem = TargetProblem(*record);
   if (redis_ && ContinuesBadCollection(record)) return false;
@@ -491,13 +585,11 @@ std::string Importer::TargetProblem(const transfer::Record& record) {
     return absl::StrCat(
         "the key has ", record.key.size(), " bytes; the limit in ",
         in_namespace() ? "namespace " + Escape(context_.key_namespace())
-                       : absl::StrCat("database ", database_),
+                       : absl::StrCat("database ", database_.number),
         " is ", limit - prefix_.size());
   }
-  if (redis_ && database_ == 0 && !in_namespace() &&
-      kv739::redis::IsReserved(record.key)) {
-    return "in database 0, keys that begin with 0xff and a byte below 16 are "
-           "reserved";
+  if (redis_ && !in_namespace() && database_.Reserves(record.key)) {
+    return "in database 0, its prefix is reserved for the other databases";
   }
   if (ttls_.empty()) return "";
   const std::string key = kv739::redis::StoredKey(database_, record.key);

@@ -53,6 +53,7 @@ void Session::Advance() {
   advancing_ = true;
   client_.active_at = services_->backend->MonotonicTime();
   Authenticate();
+  FollowMap();
   while (!queue_.empty() && !waiting_ && !IsFull() && !before_exec_ &&
          !blocking_ && jobs_.size() < kMaxBatchJobs &&
          Prepare(queue_.front())) {
@@ -80,6 +81,29 @@ void Session::Authenticate() {
   }
 }
 
+void Session::FollowMap() {
+  if (!services_->options.map) return;
+  const std::shared_ptr<const kv::ClusterMap> map = services_->options.map();
+  opened_ = map->opened();
+  client_.database.prefix = map->redis_prefix;
+}
+
+// Only then does the map say how keys are stored. Any read waits for that.
+void Session::AwaitOpening() {
+  waiting_ = true;
+  services_->backend->Execute(
+      {.front_end = server::FrontEnd::kRedis, .free = true, .is_server = true},
+      kv::Request{{kv::Action::kGet, "k"}}, services_->options.timeout,
+      [this, self = shared_from_this()](const kv::Result& result) {
+        waiting_ = false;
+        if (!result.ok() && !queue_.empty()) {
+          queue_.front().error = DescribeFailure(result);
+          doomed_ = queue_.size();
+        }
+        OnProgress();
+      });
+}
+
 bool Session::IsAuthenticated() const {
   return client_.identity->sender.known.ok();
 }
@@ -89,6 +113,12 @@ bool Session::Prepare(Pending& next) {
   if (command == nullptr) return true;
   if (doomed_ == 0 && command->Has(Command::kWrite))
     settles_until_ = absl::ZeroDuration();
+  if (!opened_ && doomed_ == 0 && Check(next).empty() &&
+      (UsesKeys(*command) ||
+       command->Has(Command::kScript | Command::kScriptBySha))) {
+    if (jobs_.empty()) AwaitOpening();
+    return false;
+  }
   if (!unknown_writes_.empty() && doomed_ == 0 && UsesKeys(*command)) {
     if (jobs_.empty()) SettleUnknownWrite();
     return false;

@@ -121,6 +121,8 @@ class Session final : public LocalOwner,
   // False if the first command has to wait.
   bool Prepare(Pending& next);
   bool UsesKeys(const Command& command) const;
+  void FollowMap();
+  void AwaitOpening();
   void SettleUnknownWrite();
   std::string DoomedError() const;
   bool FindScript(Pending& next);
@@ -179,6 +181,7 @@ class Session final : public LocalOwner,
   size_t submitted_ = 0;
   size_t started_bytes_ = 0;  // of these two
   bool waiting_ = false;      // for a request outside the executor
+  bool opened_ = true;        // the cluster, as of FollowMap()
   bool advancing_ = false;
   bool input_ended_ = false;
   std::optional<Blocking> blocking_;

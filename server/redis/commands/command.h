@@ -139,7 +139,7 @@ absl::Span<const Command> DatabaseCommands();    // SCAN, KEYS, DBSIZE, FLUSH*
 // In the background, into Services::key_counts.
 void CountAllDatabases(Services* services,
                        std::shared_ptr<const Identity> identity,
-                       Database first = 0);
+                       uint8_t first = 0);
 
 // Errors, with their code. `name` may be "command|subcommand".
 std::string WrongArity(absl::string_view name);

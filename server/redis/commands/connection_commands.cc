@@ -173,7 +173,7 @@ void SelectCommand(const LocalContext& context) {
     }
     if (!error.empty()) return context.reply.Error(error);
   }
-  context.client.database = static_cast<Database>(*number);
+  context.client.database.number = static_cast<uint8_t>(*number);
   context.reply.Ok();
 }
 
@@ -186,7 +186,7 @@ void ResetCommand(const LocalContext& context) {
   ClientState& client = context.client;
   client.identity = client.initial_identity;
   client.protocol = Protocol::kResp2;
-  client.database = 0;
+  client.database.number = 0;
   client.name.clear();
   context.reply.Status("RESET");
 }
@@ -244,7 +244,7 @@ std::string DescribeClient(const ClientState& client, absl::Duration now) {
       client.blocked               ? "b"
       : client.subscriptions() > 0 ? "P"
                                    : "N",
-      " db=", static_cast<int>(client.database), kUnmeasured,
+      " db=", static_cast<int>(client.database.number), kUnmeasured,
       " cmd=", client.last_command, " user=", UserNameOf(client),
       " resp=", static_cast<int>(client.protocol),
       " lib-name=", client.library_name, " lib-ver=", client.library_version,

@@ -3,6 +3,7 @@
 #include <array>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
@@ -87,15 +88,45 @@ class SizeCall : public DatabaseWalk {
   // Above `exact_keys`, it extrapolates from the slots that it has seen.
   SizeCall(ClusterContext context, Database database, uint64_t exact_keys)
       : DatabaseWalk(std::move(context), KeyScope::Of(database)),
-        database_(database),
+        database_(database.number),
         exact_keys_(exact_keys) {}
 
   void Run() {
-    if (CheckAccess(/*writes=*/false)) Start();
+    if (!CheckAccess(/*writes=*/false)) return;
+    exact_keys_ == UINT64_MAX ? CountRanges(scope().Ranges(), 0) : Start();
   }
 
  private:
   static constexpr uint32_t kMinSampleSlots = 4;
+
+  // Without the index, it walks through the slots instead.
+  void CountRanges(std::vector<kv::ScanRequest> ranges, uint64_t keys) {
+    if (ranges.empty()) {
+      Services::KeyCount& known = services().key_counts[database_];
+      known = {keys, std::min(keys, known.expiring)};
+      return Answer(keys);
+    }
+    if (IsClientGone())
+      return Fail(kv::Failure(kv::Code::kClosed, "client is gone"));
+    ranges.front().counts = true;
+    kv::Request request = kv::RangeRequest(ranges.front());
+    Execute(std::move(request), services().options.timeout,
+            [this, ranges = std::move(ranges),
+             keys](const kv::Result& result) mutable {
+              if (!result.ok()) return Fail(result);
+              kv::ScanPage& page = *result.page;
+              if (!page.count) return Start();
+              ranges.front().ContinueAt(std::move(page.next_from));
+              if (!page.more) ranges.erase(ranges.begin());
+              CountRanges(std::move(ranges), keys + *page.count);
+            });
+  }
+
+  void Answer(uint64_t keys) {
+    Reply reply(protocol());
+    reply.Integer(static_cast<int64_t>(keys));
+    Finish(reply.Take());
+  }
 
   bool Visit(Entries entries) override {
     if (IsClientGone()) {
@@ -118,13 +149,11 @@ class SizeCall : public DatabaseWalk {
     services().key_counts[database_] = {
         total_ + unseen,
         expiring_ + expiring_ * unseen / std::max<uint64_t>(total_, 1)};
-    Reply reply(protocol());
-    reply.Integer(static_cast<int64_t>(total_ + unseen));
-    Finish(reply.Take());
+    Answer(total_ + unseen);
     return false;
   }
 
-  const Database database_;
+  const uint8_t database_;
   const uint64_t exact_keys_;
   uint64_t total_ = 0;
   uint64_t expiring_ = 0;
@@ -140,7 +169,10 @@ class FlushCall : public DatabaseWalk {
   void Run() {
     if (!CheckAccess(/*writes=*/true)) return;
     if (services().allow_flush) return Start();
-    if (!scope().prefix.empty()) return LookForBinaryKeys();
+    if (!scope().prefix.empty()) {
+      return scope().stem == kv::RedisPrefix::kShort ? LookForBinaryKeys()
+                                                     : Start();
+    }
     Finish(EncodeError(
         "ERR FLUSHALL, and FLUSHDB in database 0, are disabled because they "
         "would delete the keys of all other kv739 clients; use one of the "
@@ -153,7 +185,7 @@ class FlushCall : public DatabaseWalk {
   // database's prefix by an operator.
   void LookForBinaryKeys() {
     kv::ScanRequest above;
-    above.from = PrefixOf(kDatabases);
+    above.from = ReservedPrefix(kv::RedisPrefix::kShort, kDatabases);
     above.max_keys = 1;
     above.keys_only = true;
     Execute(kv::RangeRequest(std::move(above)), services().options.timeout / 4,
@@ -277,23 +309,26 @@ void FlushDbCommand(ClusterContext context) {
 }
 
 void FlushAllCommand(ClusterContext context) {
-  FlushScope(std::move(context), KeyScope::All());
+  KeyScope scope = KeyScope::All(context.client->database.prefix);
+  FlushScope(std::move(context), std::move(scope));
 }
 
 }  // namespace
 
 void CountAllDatabases(Services* services,
                        std::shared_ptr<const Identity> identity,
-                       Database first) {
-  if (first == kDatabases) return;
+                       uint8_t first) {
+  const server::Access::GetMap& map = services->options.map;
+  if (first == kDatabases || (map && !map()->opened())) return;
   const auto client = std::make_shared<ClientState>(
-      ClientState{.identity = std::move(identity), .database = first});
+      ClientState{.identity = std::move(identity),
+                  .database = {first, services->options.redis_prefix()}});
   const auto next = [services, client](const std::string& reply) {
     if (reply[0] == '-') return;
-    CountAllDatabases(services, client->identity, client->database + 1);
+    CountAllDatabases(services, client->identity, client->database.number + 1);
   };
   std::make_shared<SizeCall>(ClusterContext{{}, client.get(), services, next},
-                             first, /*exact_keys=*/100'000)
+                             client->database, /*exact_keys=*/100'000)
       ->Run();
 }
 

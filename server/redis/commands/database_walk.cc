@@ -20,25 +20,41 @@ constexpr size_t kMaxKeysAhead = 8192;
 
 // A position near the end of the reserved keys of a slot. With hash tags,
 // servers take the slot from the position, so its last bytes are chosen to fit.
-const std::string& NearEndOfReserved(uint32_t slot) {
-  static const auto* const positions = [] {
-    auto* const all = new std::array<std::string, kv::kSlotCount>;
-    std::string key = StoredKey(kDatabases - 1, "\xff..");
-    for (uint32_t suffix = 0; suffix <= UINT16_MAX; ++suffix) {
-      key[key.size() - 2] = static_cast<char>(suffix >> 8);
-      key.back() = static_cast<char>(suffix);
-      (*all)[kv::TagSlotOf(key)] = key;
+std::string NearEndOfReserved(kv::RedisPrefix stem, uint32_t slot) {
+  using Suffixes = std::array<uint16_t, kv::kSlotCount>;
+  static constexpr auto kPosition = [](kv::RedisPrefix of, uint32_t suffix) {
+    return StoredKey({kDatabases - 1, of}, "\xff") +
+           static_cast<char>(suffix >> 8) + static_cast<char>(suffix);
+  };
+  static const std::array<Suffixes, 2> kSuffixes = [] {
+    std::array<Suffixes, 2> all{};
+    for (const auto of : {kv::RedisPrefix::kShort, kv::RedisPrefix::kLong}) {
+      for (uint32_t suffix = 0; suffix <= UINT16_MAX; ++suffix) {
+        all[std::to_underlying(of)][kv::TagSlotOf(kPosition(of, suffix))] =
+            static_cast<uint16_t>(suffix);
+      }
     }
     return all;
   }();
-  return (*positions)[slot];
+  return kPosition(stem, kSuffixes[std::to_underlying(stem)][slot]);
 }
 
 }  // namespace
 
 KeyScope KeyScope::Of(Database database, absl::string_view key_prefix) {
-  return {StoredKey(database, key_prefix),
-          database == 0 ? kDatabases : Database{0}};
+  return {StoredKey(database, key_prefix), database.prefix,
+          database.number == 0 ? kDatabases : uint8_t{0}};
+}
+
+std::vector<kv::ScanRequest> KeyScope::Ranges() const {
+  std::vector<kv::ScanRequest> ranges = {
+      {.from = prefix, .keys_only = true, .to = kv::PrefixEnd(prefix)}};
+  if (hidden > 0 && absl::StartsWith(StemOf(stem), prefix)) {
+    ranges.push_back(ranges.front());
+    ranges.front().to = ReservedPrefix(stem, 0);
+    ranges.back().from = ReservedPrefix(stem, hidden);
+  }
+  return ranges;
 }
 
 DatabaseWalk::DatabaseWalk(ClusterContext context, KeyScope scope)
@@ -69,7 +85,7 @@ void DatabaseWalk::Start(uint32_t small_size) {
   slot_ = 0;
   paused_ = false;
   progress_at_ = Now();
-  ReadRange(scope_.prefix, small_size, {});
+  ReadRanges(scope_.Ranges(), small_size, {});
 }
 
 void DatabaseWalk::StartAt(uint32_t slot, std::string from) {
@@ -116,28 +132,27 @@ absl::Duration DatabaseWalk::TimeLeft() const {
   return progress_at_ + services().options.timeout - Now();
 }
 
-// Hidden keys in the middle of the scope split it into two ranges.
-void DatabaseWalk::ReadRange(std::string from, uint32_t max_keys,
-                             Entries found) {
-  const bool before_hidden = scope_.hidden > 0 && from < kScriptPrefix &&
-                             absl::StartsWith(kScriptPrefix, scope_.prefix);
-  kv::ScanRequest range;
-  range.from = std::move(from);
-  range.to =
-      before_hidden ? std::string(kScriptPrefix) : kv::PrefixEnd(scope_.prefix);
-  range.max_keys = max_keys;
-  range.keys_only = true;
+void DatabaseWalk::ReadRanges(std::vector<kv::ScanRequest> ranges,
+                              uint32_t max_keys, Entries found) {
+  ranges.front().max_keys = max_keys;
+  kv::Request request = kv::RangeRequest(ranges.front());
   // The slots get the rest of the time if the range is too slow.
-  Execute(kv::RangeRequest(std::move(range)), TimeLeft() / 2,
-          [this, before_hidden, max_keys,
+  Execute(std::move(request), TimeLeft() / 2,
+          [this, ranges = std::move(ranges), max_keys,
            found = std::move(found)](const kv::Result& result) mutable {
-            if (!result.ok() || result.page->more) return Advance();
+            if (!result.ok()) return Advance();
+            kv::ScanPage& page = *result.page;
             progress_at_ = Now();
-            std::ranges::move(result.page->entries, std::back_inserter(found));
-            if (before_hidden) {
-              return ReadRange(PrefixOf(scope_.hidden), max_keys,
-                               std::move(found));
+            std::ranges::move(page.entries, std::back_inserter(found));
+            if (!page.more) {
+              ranges.erase(ranges.begin());
+            } else if (found.size() >= max_keys || !kv::IsFast(page)) {
+              return Advance();
+            } else {
+              ranges.front().ContinueAt(std::move(page.next_from));
             }
+            if (!ranges.empty())
+              return ReadRanges(std::move(ranges), max_keys, std::move(found));
             slot_ = kv::kSlotCount;
             Visit(std::move(found));
           });
@@ -195,9 +210,9 @@ void DatabaseWalk::RequestPage(uint32_t slot, const std::string& from,
                 if (!scope_.Hides(entry.key)) found.push_back(std::move(entry));
               }
               if (scope_.hidden == kDatabases && page.next_slot == slot &&
-                  IsReserved(page.next_from) &&
-                  page.next_from < NearEndOfReserved(slot)) {
-                return RequestPage(slot, NearEndOfReserved(slot),
+                  scope_.Hides(page.next_from) &&
+                  page.next_from < NearEndOfReserved(scope_.stem, slot)) {
+                return RequestPage(slot, NearEndOfReserved(scope_.stem, slot),
                                    std::move(found), response);
               }
               page.entries = std::move(found);

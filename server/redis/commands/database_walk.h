@@ -1,10 +1,9 @@
 // The base of the commands that visit all keys of a database.
 //
 // A request for a slot is cheap, but there are 4096 slots. A request for a
-// range covers all slots, but each further page searches them again. So a walk
-// from the start first asks for one page of a range, which is all that a small
-// database needs. Otherwise it goes through the slots in order, and requests
-// the next ones ahead.
+// range covers all slots, but looks up each key on its own. So a walk from the
+// start first reads the keys as a range, if they are few. Otherwise it goes
+// through the slots in order, and requests the next ones ahead.
 //
 // Threads: the listener's.
 #ifndef KV739_SERVER_REDIS_COMMANDS_DATABASE_WALK_H_
@@ -31,14 +30,17 @@ struct KeyScope {
   // The keys of `database` that start with `key_prefix`.
   static KeyScope Of(Database database, absl::string_view key_prefix = "");
   // The keys of all databases, without the scripts.
-  static KeyScope All() { return {"", 1}; }
+  static KeyScope All(kv::RedisPrefix stem) { return {"", stem, 1}; }
 
   bool Hides(absl::string_view stored) const {
-    return IsReserved(stored) && static_cast<uint8_t>(stored[1]) < hidden;
+    return ReservedNumber(stem, stored) < hidden;
   }
+  // The scope as one or two ranges, before and after the hidden keys.
+  std::vector<kv::ScanRequest> Ranges() const;
 
   std::string prefix;
-  Database hidden = 0;  // the reserved prefixes below this number are left out
+  kv::RedisPrefix stem = kv::RedisPrefix::kLong;
+  uint8_t hidden = 0;  // the reserved prefixes below this number are left out
 };
 
 // Must be owned by a shared_ptr. Its pending requests keep it alive.
@@ -56,7 +58,7 @@ class DatabaseWalk : public std::enable_shared_from_this<DatabaseWalk> {
   // No key can be in it. The walk must not be started then.
   bool IsEmptyScope() const;
   // At the first key. Up to `small_size` keys are read in one step.
-  void Start(uint32_t small_size = kv::kMaxScanKeys);
+  void Start(uint32_t small_size = 2 * kv::kSlotCount);
   // `from` is empty, or a key of the slot.
   void StartAt(uint32_t slot, std::string from);
 
@@ -93,7 +95,8 @@ class DatabaseWalk : public std::enable_shared_from_this<DatabaseWalk> {
   using Response = std::shared_ptr<std::optional<kv::Result>>;
 
   absl::Duration TimeLeft() const;
-  void ReadRange(std::string from, uint32_t max_keys, Entries found);
+  void ReadRanges(std::vector<kv::ScanRequest> ranges, uint32_t max_keys,
+                  Entries found);
   void Advance();
   void RequestAhead();
   void RequestPage(uint32_t slot, const std::string& from, Entries found,

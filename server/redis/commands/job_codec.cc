@@ -24,7 +24,7 @@ struct EncodedAttempt {
 struct EncodedCall {
   Arguments arguments;  // empty: `reply` is its reply
   std::string reply;
-  Database database = 0;
+  uint8_t database = 0;  // Database::Encode()
   uint64_t seed = 0;
   std::string script;  // a SHA-1
   // Of a server of 0.6.0, which removes many elements in parts.
@@ -68,7 +68,7 @@ using ScriptsBySha = std::map<std::string, std::shared_ptr<const Script>>;
 EncodedCall EncodeCall(const Call& call, const EngineOptions& options) {
   if (call.handler == nullptr) return {.reply = call.reply};
   EncodedCall encoded{.arguments = call.arguments,
-                      .database = call.database,
+                      .database = call.database.Encode(),
                       .seed = call.seed,
                       .receivers = call.receivers};
   if (call.script != nullptr) {
@@ -102,11 +102,11 @@ std::optional<Call> DecodeCall(EncodedCall encoded,
                                const ScriptsBySha& scripts) {
   if (encoded.arguments.empty()) return Call{.reply = std::move(encoded.reply)};
   const Command* const command = CommandFor(encoded.arguments);
-  if (command == nullptr || encoded.database >= kDatabases ||
-      encoded.removed > 0)
+  const std::optional<Database> database = Database::Decode(encoded.database);
+  if (command == nullptr || !database || encoded.removed > 0)
     return std::nullopt;
-  Call call = command->CallWith(std::move(encoded.arguments), encoded.database,
-                                encoded.seed);
+  Call call =
+      command->CallWith(std::move(encoded.arguments), *database, encoded.seed);
   call.receivers = encoded.receivers;
   if (command->Has(Command::kScript | Command::kScriptBySha)) {
     const auto script = scripts.find(encoded.script);

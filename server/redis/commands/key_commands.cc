@@ -49,7 +49,7 @@ void CopyKey(KeyContext& c, const std::string& from, const std::string& to) {
 
 void RunCopy(KeyContext& c) {
   bool replaces = false;
-  int64_t database = c.call().database;
+  int64_t database = c.call().database.number;
   for (size_t n = 3; n < c.size(); ++n) {
     if (c.Is(n, "replace")) {
       replaces = true;
@@ -63,7 +63,8 @@ void RunCopy(KeyContext& c) {
   }
   const std::string from = c.Key(1);
   const std::string to = StoredKeyIfValid(
-      *c.pass().options, static_cast<Database>(database), c[2]);
+      *c.pass().options,
+      {static_cast<uint8_t>(database), c.call().database.prefix}, c[2]);
   if (to.empty()) {
     if (c.CheckNewKey(2))
       c.reply().Error("ERR that database cannot have the key");

@@ -7,7 +7,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "kv/base/key_prefix.h"
 #include "kv/request/range.h"
 #include "kv/request/redis_key_names.h"
 #include "server/log/logging.h"
@@ -35,13 +34,6 @@ void WarnNotStored(absl::string_view why) {
             "a Redis script could not be stored in the cluster, so EVALSHA "
             "finds it only at this server: ",
             why);
-}
-
-kv::Request ScriptRequest(kv::Action action, absl::string_view name) {
-  kv::Request request;
-  request.action = action;
-  request.key = absl::StrCat(kScriptPrefix, name);
-  return request;
 }
 
 // It needs the role writer for any prefix.
@@ -76,7 +68,19 @@ bool CannotHoldScript(const kv::Result& failure) {
 
 ScriptStore::ScriptStore(Backend* backend, ScriptPool* pool,
                          const EngineOptions& options)
-    : backend_(backend), pool_(pool), timeout_(options.timeout) {}
+    : backend_(backend), pool_(pool), options_(options) {}
+
+std::string ScriptStore::Prefix() const {
+  return ReservedPrefix(options_.redis_prefix(), 0);
+}
+
+kv::Request ScriptStore::ScriptRequest(kv::Action action,
+                                       absl::string_view name) const {
+  kv::Request request;
+  request.action = action;
+  request.key = absl::StrCat(Prefix(), name);
+  return request;
+}
 
 std::optional<ScriptStore::Found> ScriptStore::FindCached(
     absl::string_view argument, bool by_sha) {
@@ -146,7 +150,7 @@ void ScriptStore::Fetch(const Lookup& lookup) {
   if (const ScriptCache::Entry* entry = cache_.Find(lookup.script->sha)) {
     return Finish(lookup, entry->script);
   }
-  Execute(ScriptRequest(kv::Action::kGet, lookup.script->sha), timeout_,
+  Execute(ScriptRequest(kv::Action::kGet, lookup.script->sha), options_.timeout,
           [this, lookup,
            callers = lookups_[lookup.name].size()](kv::Result result) {
             if (!result.ok() && !RejectsScriptKeys(result)) {
@@ -215,7 +219,7 @@ void ScriptStore::Store(const Lookup& lookup) {
   }
   kv::Request put = ScriptRequest(kv::Action::kPut, lookup.script->sha);
   put.value = lookup.script->body;
-  absl::Duration time_left = timeout_;
+  absl::Duration time_left = options_.timeout;
   if (lookup.goal == Goal::kRegister) {
     put.options.Set(kv::Option::kIfVersion, 0);  // a loaded script stays
     put.options.Set(kv::Option::kTtl,
@@ -252,7 +256,7 @@ bool ScriptStore::IsCacheCurrent() {
   if (age >= kFlushCheckInterval && !checking_) {
     checking_ = true;
     Execute(ScriptRequest(kv::Action::kGet, kFlushMarker),
-            std::min(timeout_, kFlushCheckTimeout),
+            std::min(options_.timeout, kFlushCheckTimeout),
             [this](const kv::Result& marker) { OnFlushChecked(marker); });
   }
   return age < kFlushDelay;
@@ -278,36 +282,20 @@ void ScriptStore::ClearCache() {
 void ScriptStore::Flush(const Identity& identity, OnFlushed done) {
   // It affects all users, so a role with a prefix is not enough.
   std::string error = CheckPermission(*backend_, identity, "", /*writes=*/true);
-  if (error.empty()) return DeleteFewScripts(std::move(done));
+  if (error.empty()) return DeleteScripts(0, "", std::move(done));
   backend_->Post([error = std::move(error), done = std::move(done)]() mutable {
     done(absl::PermissionDeniedError(error));
   });
-}
-
-// One range finds a few scripts. A scan can take a request for each slot.
-void ScriptStore::DeleteFewScripts(OnFlushed done) {
-  kv::ScanRequest range;
-  range.from = std::string(kScriptPrefix);
-  range.to = kv::PrefixEnd(kScriptPrefix);
-  range.max_keys = kScriptsDeletedAtOnce;
-  range.keys_only = true;
-  Execute(kv::RangeRequest(std::move(range)), timeout_ / 2,
-          [this, done = std::move(done)](const kv::Result& result) mutable {
-            if (!result.ok() || result.page->more) {
-              return DeleteScripts(0, "", std::move(done));
-            }
-            DeletePage(*result.page, std::move(done));
-          });
 }
 
 void ScriptStore::DeleteScripts(uint32_t slot, const std::string& from,
                                 OnFlushed done) {
   kv::Request scan = kv::ScanPageRequest({.slot = slot,
                                           .from = from,
-                                          .prefix = std::string(kScriptPrefix),
+                                          .prefix = Prefix(),
                                           .max_keys = kScriptsDeletedAtOnce,
                                           .keys_only = true});
-  Execute(std::move(scan), timeout_,
+  Execute(std::move(scan), options_.timeout,
           [this, done = std::move(done)](const kv::Result& result) mutable {
             if (result.ok()) return DeletePage(*result.page, std::move(done));
             if (!RejectsScriptKeys(result)) {
@@ -335,18 +323,20 @@ void ScriptStore::DeletePage(const kv::ScanPage& page, OnFlushed done) {
     DeleteScripts(slot, from, std::move(deletion->done));
   };
   for (const kv::ScanPage::Entry& entry : page.entries) {
-    const std::string name = entry.key.substr(kScriptPrefix.size());
+    const absl::string_view name =
+        absl::ClippedSubstr(entry.key, Prefix().size());
     // The marker, or a binary key of another program.
     if (!IsSha1Hex(name)) continue;
     ++deletion->pending;
-    Execute(ScriptRequest(kv::Action::kDelete, name), timeout_, on_result);
+    Execute(ScriptRequest(kv::Action::kDelete, name), options_.timeout,
+            on_result);
   }
   on_result(kv::Result());
 }
 
 // Last, so that a server that has cleared its cache cannot fetch an old script.
 void ScriptStore::AnnounceFlush(OnFlushed done) {
-  Execute(ScriptRequest(kv::Action::kPut, kFlushMarker), timeout_,
+  Execute(ScriptRequest(kv::Action::kPut, kFlushMarker), options_.timeout,
           [this, done = std::move(done)](const kv::Result& result) mutable {
             ClearCache();
             if (result.ok()) {
@@ -366,9 +356,8 @@ void ScriptStore::Execute(kv::Request request, absl::Duration time_left,
   sender.requester.from = "script store";
   // Without TLS there are no callers, and everything is permitted.
   if (dispatcher.access().tls() != nullptr) {
-    sender.requester.caller = std::make_shared<const Principal>(
-        Principal{.name = "redis-scripts",
-                  .grants = {{Role::kWriter, std::string(kScriptPrefix)}}});
+    sender.requester.caller = std::make_shared<const Principal>(Principal{
+        .name = "redis-scripts", .grants = {{Role::kWriter, Prefix()}}});
   }
   dispatcher.Authenticate(&sender);
   backend_->Execute(sender, std::move(request), time_left, std::move(done));

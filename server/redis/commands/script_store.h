@@ -2,8 +2,10 @@
 // SCRIPT LOAD and EVALSHA may reach different servers; each server caches them.
 // This is a stored format:
 //
-//   kScriptPrefix + SHA-1    the body; with a time to live if EVAL stored it
-//   kScriptPrefix + "flush"  empty; SCRIPT FLUSH changes its version
+//   prefix + SHA-1    the body; with a time to live if EVAL stored it
+//   prefix + "flush"  empty; SCRIPT FLUSH changes its version
+//
+// The prefix is the reserved one of number 0 (kv/request/redis_key_names.h).
 //
 // The script of a caller who may not write or has used up kBytesOfAccount, or
 // one that the cluster has no room for, is only in this server's cache.
@@ -83,18 +85,19 @@ class ScriptStore {
   bool IsCacheCurrent();
   void OnFlushChecked(const kv::Result& marker);
   void ClearCache();
-  void DeleteFewScripts(OnFlushed done);
   void DeleteScripts(uint32_t slot, const std::string& from, OnFlushed done);
   void DeletePage(const kv::ScanPage& page, OnFlushed done);
   void AnnounceFlush(OnFlushed done);
 
+  std::string Prefix() const;
+  kv::Request ScriptRequest(kv::Action action, absl::string_view name) const;
   // With the store's own permission, since callers may be limited to a prefix.
   void Execute(kv::Request request, absl::Duration time_left,
                Backend::Done done);
 
   Backend* const backend_;
   ScriptPool* const pool_;
-  const absl::Duration timeout_;
+  const EngineOptions options_;
   ScriptCache cache_;
   absl::flat_hash_map<std::string, std::vector<OnFound>> lookups_;
   absl::flat_hash_map<std::string, uint64_t> stored_bytes_;

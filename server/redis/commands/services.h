@@ -39,7 +39,7 @@ struct ClientState {
   std::shared_ptr<const Identity> initial_identity;
   std::shared_ptr<const Identity> identity;
   Protocol protocol = Protocol::kResp2;
-  Database database = 0;
+  Database database = {};
   std::string name;
   std::string library_name;
   std::string library_version;

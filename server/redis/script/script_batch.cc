@@ -233,9 +233,10 @@ class ScriptBatch {
     const Command* const command = asked && !asked->arguments.empty()
                                        ? FindCommand(asked->arguments[0])
                                        : nullptr;
+    const std::optional<Database> database =
+        asked ? Database::Decode(asked->database) : std::nullopt;
     if (command == nullptr || !ListsKeys(*command) ||
-        !command->TakesArguments(asked->arguments.size()) ||
-        asked->database >= kDatabases) {
+        !command->TakesArguments(asked->arguments.size()) || !database) {
       return std::nullopt;
     }
     struct Listing {
@@ -244,8 +245,7 @@ class ScriptBatch {
       std::string reply;
     };
     const auto listing = std::make_shared<Listing>();
-    listing->client = {.identity = job()->identity,
-                       .database = asked->database};
+    listing->client = {.identity = job()->identity, .database = *database};
     pass_.backend->Post([command, services = services_, listing,
                          arguments = std::move(asked->arguments)]() mutable {
       command->in_cluster({std::move(arguments), &listing->client, services,

@@ -60,7 +60,7 @@ struct PermissionQuestion {
 
 struct ListQuestion {
   Arguments arguments;
-  Database database = 0;
+  uint8_t database = 0;  // Database::Encode()
   static auto Fields(auto& self) {
     return std::tie(self.arguments, self.database);
   }

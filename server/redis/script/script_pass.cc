@@ -74,9 +74,9 @@ class PassInProcess final : public ScriptPass {
   }
 
   std::string ListKeys(Arguments arguments, Database database) const override {
-    return std::string(
-        send_(ScriptMessageKind::kListKeys,
-              kv::EncodeFields(ListQuestion{std::move(arguments), database})));
+    return std::string(send_(ScriptMessageKind::kListKeys,
+                             kv::EncodeFields(ListQuestion{
+                                 std::move(arguments), database.Encode()})));
   }
 
   absl::Duration MonotonicTime() const override {

@@ -66,6 +66,9 @@ struct EngineOptions {
 
   // Of one command, EXEC or script.
   size_t max_keys() const { return transaction_bytes / kBytesPerKey; }
+  kv::RedisPrefix redis_prefix() const {
+    return map ? map()->redis_prefix : kv::RedisPrefix::kLong;
+  }
   absl::Duration work_time() const { return std::max(timeout, script_time); }
 };
 

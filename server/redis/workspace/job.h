@@ -65,7 +65,7 @@ struct Attempt : AttemptOutcome {
 struct Call {
   void (*handler)(KeyContext&) = nullptr;  // null: `reply` is its reply
   Arguments arguments;
-  Database database = 0;
+  Database database = {};
   bool may_write = false;
   std::shared_ptr<const Script> script;  // of EVAL and EVALSHA
   std::string reply;

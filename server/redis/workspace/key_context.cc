@@ -18,10 +18,10 @@ constexpr size_t kReadAheadBytes = 10 << 20;
 
 absl::Status ValidateKey(const EngineOptions& options, Database database,
                          absl::string_view key) {
-  if (database == 0 && IsReserved(key)) {
+  if (database.Reserves(key)) {
     return absl::InvalidArgumentError(
-        "in database 0, keys that start with the byte 0xff and a byte below 16 "
-        "are reserved; add a prefix, or use another database");
+        "in database 0, the key starts with a prefix that is reserved for the "
+        "other databases; add a prefix of your own, or use another database");
   }
   return kv::ValidateSizes(key.size(), 0,
                            {.max_key_bytes = MaxKeyBytes(options, database)});
@@ -36,7 +36,7 @@ bool ReplyUnlessOk(const absl::Status& status, Reply& reply) {
 
 uint32_t MaxKeyBytes(const EngineOptions& options, Database database) {
   if (options.max_key_bytes == kv::kMaxKeyBytes) return kMaxNameBytes;
-  const uint32_t prefix = database == 0 ? 0 : kPrefixBytes;
+  const auto prefix = static_cast<uint32_t>(PrefixOf(database).size());
   return std::max(options.max_key_bytes, prefix) - prefix;
 }
 

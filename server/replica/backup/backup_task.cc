@@ -348,6 +348,11 @@ class BackupTask final : public ReplicaTask {
     context_.Propose(known, 1, Continue(std::move(request), then));
   }
 
+  void Serve(Operation request, const kv::AdoptRedisPrefix& adopt) {
+    if (!HasDirectory(request)) return;
+    Change(std::move(request), kv::SetRedisPrefix{adopt.prefix});
+  }
+
   // Answers if the metadata has the change or rejects it.
   bool AnswerIfSettled(Operation& request, const kv::DirectoryChange& change) {
     const auto before = context_.machine().directory();

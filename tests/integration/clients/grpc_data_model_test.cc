@@ -346,8 +346,8 @@ TEST_F(GrpcDataModelTest, ARangeMergesAllGroupsInKeyOrder) {
     std::vector<std::string> keys;
     for (bool more = true; more;) {
       const v1::RangeResponse page = Call(&Stub::Range, request);
-      EXPECT_EQ(page.cost().method(), v1::RangeCost::ALL_SLOTS);
-      EXPECT_THAT(page.cost().advice(), HasSubstr("--sorted"));
+      EXPECT_EQ(page.cost().method(), v1::RangeCost::INDEX);
+      EXPECT_EQ(page.cost().advice(), "");
       for (const auto& entry : page.entries()) {
         EXPECT_EQ(entry.value(), "v");
         keys.insert(reverse ? keys.begin() : keys.end(), entry.key());

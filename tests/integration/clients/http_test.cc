@@ -626,9 +626,8 @@ TEST_F(HttpTest, RangesAreReadCountedAndDeleted) {
   Json page = Ask("GET", "/v1/range?from=order/a&to=order0&limit=1").json();
   EXPECT_EQ(page["entries"][0]["value"], "v");
   EXPECT_EQ(page["next_key"], "order/b");
-  EXPECT_EQ(page["method"], "all_slots");
-  EXPECT_EQ(page["slow"], true);
-  EXPECT_THAT(page["advice"].get<std::string>(), HasSubstr("--sorted"));
+  EXPECT_EQ(page["method"], "index");
+  EXPECT_EQ(page["slow"], false);
   for (const char* query : {"from=b&to=a", "limit=0", "form=a", "cursor=x",
                             "stale=maybe", "from=%f"}) {
     EXPECT_EQ(Ask("GET", absl::StrCat("/v1/range?", query)).status, 400)

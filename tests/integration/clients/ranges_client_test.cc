@@ -117,8 +117,8 @@ TEST_F(RangesClientTest, PagesAreSortedInBothDirections) {
     ASSERT_EQ(page.size(), 7u);
     EXPECT_EQ(page[6].key, keys[16]);
     EXPECT_EQ(page[6].value, "");
-    EXPECT_EQ(page.slow(), client == &client_);
-    EXPECT_EQ(page.advice().empty(), client == &shop_);
+    EXPECT_FALSE(page.slow());
+    EXPECT_EQ(page.advice(), "");
     EXPECT_THAT(KeysOf(client->Range(rest)),
                 ElementsAre(keys[17], keys[18], keys[19]));
 
@@ -282,7 +282,6 @@ TEST_F(RangesClientTest, TheCommandListsAndContinues) {
   const CommandResult first =
       Kv739({"range", "--prefix", "cli/", "-k", "--limit", "2"});
   EXPECT_EQ(first.output, "cli/0000\ncli/0001\n");
-  EXPECT_THAT(first.error, HasSubstr("searched all slots"));
   EXPECT_THAT(first.error, HasSubstr("continue with --after 'cli/0001'"));
   EXPECT_EQ(Kv739({"range", "cli/", "cli/0003", "--after", "cli/0001"}).output,
             "cli/0002\tcli/0002\n");

@@ -18,6 +18,7 @@
 #include "absl/strings/str_split.h"
 #include "kv/net/socket.h"
 #include "kv/request/hash_value.h"
+#include "kv/request/redis_key_names.h"
 #include "tests/integration/security/tls_cluster.h"
 #include "tests/support/process/paths.h"
 #include "tests/support/process/ports.h"
@@ -294,7 +295,7 @@ TEST_F(MigrationTest, FromRedis) {
   EXPECT_EQ(Import({url, "--prefix", "redis/n99", "--if-absent"})["existing"],
             11);
   EXPECT_EQ(Import({redis.url() + "/3"})["written"], 1);
-  ExpectStored({{"\xff\x03redis/db3", "3"}});
+  ExpectStored({{kv739::redis::StoredKey({3}, "redis/db3"), "3"}});
   EXPECT_EQ(Import({redis.url() + "/3", "--redis-into", "0"})["written"], 1);
   ExpectStored({{"redis/db3", "3"}});
   ExpectFailure({redis.url() + "/99", "--redis-into", "0"}, kNo,
@@ -407,8 +408,8 @@ TEST_F(MigrationTest, TheTypeOfAModuleIsABadKey) {
 
 TEST_F(MigrationTest, KeysDoNotLandInAnotherDatabase) {
   const Redis redis;
-  redis.Run(Commands("SET", {{"\xff\x01k", "1"}}));
-  ExpectFailure({redis.url()}, kUsage, "are reserved");
+  redis.Run(Commands("SET", {{kv739::redis::StoredKey({1}, "k"), "1"}}));
+  ExpectFailure({redis.url()}, kUsage, "is reserved");
   ExpectFailure({redis.url() + "/2", "--namespace", "app"}, kUsage,
                 "add --redis-into 0");
 }

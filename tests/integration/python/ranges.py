@@ -30,7 +30,7 @@ class Blocking(unittest.TestCase):
         self.assertEqual(list(client.range(limit=0)), [])
         page = client.range_page("k1008", "l", limit=1, keys_only=True)
         self.assertEqual([(key, answer.value) for key, answer in page.entries], [(b"k1008", b"")])
-        self.assertTrue(page.slow and page.advice)
+        self.assertFalse(page.slow or page.advice)
         self.assertEqual(list(client.range(page.next_key, "l")), ITEMS[1009:])
         self.assertRaises(InvalidArgument, client.range_page, "b", "a", prefix="a")
         self.assertRaises(InvalidArgument, client.delete_range)

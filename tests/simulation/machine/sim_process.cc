@@ -322,6 +322,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
                   p.feed_backup_bytes};
   options.batch_read_bytes = Budgets::kBatchBytes;
   options.expiry_sweep_ms = 2'000;
+  options.key_index = p.IndexesAllKeys(index());
   if (p.index_step_keys > 0) options.index_step_keys = p.index_step_keys;
   options.await_restore = p.await_restore;
   options.mover.page_bytes = p.move_page_bytes;

@@ -311,6 +311,7 @@ kv::Request Applications::DrawRead() {
   request.scan = std::make_shared<kv::ScanRequest>();
   request.scan->slot = world_->SlotOf(std::exchange(request.key, ""));
   request.scan->prefix = std::string(kApplicationPrefix);
+  request.scan->of_one_group = true;
   request.scan->max_keys = static_cast<uint32_t>(random_.Between(1, 6));
   return request;
 }

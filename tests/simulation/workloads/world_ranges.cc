@@ -248,7 +248,110 @@ kv::Request Ranges::DrawRange() {
   return kv::RangeRequest(std::move(range), /*stale=*/random_.Chance(1, 8));
 }
 
+void Ranges::Read(
+    const kv::Request& request,
+    std::function<std::string(const Model::Call&, const kv::ScanPage&)> then) {
+  world_->clients()[random_.Below(world_->clients().size())]->Execute(
+      request, nullptr,
+      [this, then = std::move(then),
+       call = model_.Begin(request)](const kv::Result& result) {
+        std::string wrong = IsUnexpected(result.code) ? result.message : "";
+        if (result.ok()) wrong = then(*call, *result.page);
+        if (wrong.empty()) return;
+        world_->checks().Fail(absl::StrCat(
+            "P28 a ", call->request.IsScan() ? "scan of " : "count: ",
+            call->request.scan->prefix, DescribeRange(call->request), wrong));
+      });
+}
+
+void Ranges::CountPages(kv::ScanRequest range, bool stale) {
+  range.reverse = false;
+  range.counts = range.keys_only = true;
+  Read(kv::RangeRequest(range, stale),
+       [=, this](const Model::Call& call, const kv::ScanPage& page) mutable {
+         range.ContinueAt(page.next_from);
+         if (page.more && !stopping_) CountPages(range, stale);
+         world_->result().counted_pages += page.count ? 1 : 0;
+         return page.count ? CheckCount(call, page) : CheckKeys(call, page);
+       });
+}
+
+void Ranges::ScanPages(kv::ScanRequest scan, bool stale) {
+  Read(kv::ScanPageRequest(scan, stale),
+       [=, this](const Model::Call& call, const kv::ScanPage& page) mutable {
+         scan.slot = page.next_slot;
+         scan.from = page.next_from;
+         // Several groups would need thousands of pages.
+         if (page.more && !stopping_ && random_.Chance(3, 4))
+           ScanPages(scan, stale);
+         return CheckScan(call, page);
+       });
+}
+
+std::string Ranges::CheckCount(const Model::Call& call,
+                               const kv::ScanPage& page) const {
+  const kv::ScanRequest& range = *call.request.scan;
+  if (page.more &&
+      (page.next_from <= range.from || !IsWithin(range, page.next_from))) {
+    return "does not advance";
+  }
+  const kv::ScanRequest covered = CoveredBy(range, page);
+  uint64_t least = 0;
+  uint64_t most = 0;
+  for (const std::string& key : model_.Keys()) {
+    if (kv::IsPageKey(key) || !IsWithin(covered, key)) continue;
+    least += CheckKey(call, key, nullptr).empty() ? 0 : 1;
+    const auto is_possible = [&](const auto& change) {
+      const ModelValue& value = change.after;
+      const kv::ScanPage::Entry entry{{.version = value.version,
+                                       .expiry = value.expiry,
+                                       .type = value.type}};
+      return value.version != 0 && CheckKey(call, key, &entry).empty();
+    };
+    most += std::ranges::any_of(model_.HistoryOf(key), is_possible) ? 1 : 0;
+  }
+  if (*page.count >= least && *page.count <= most) return "";
+  return absl::StrCat("counts ", *page.count, " instead of ", least, " to ",
+                      most);
+}
+
+std::string Ranges::CheckScan(const Model::Call& call,
+                              const kv::ScanPage& page) const {
+  using Place = std::pair<uint32_t, std::string>;
+  const kv::ScanRequest& scan = *call.request.scan;
+  std::map<Place, const kv::ScanPage::Entry*> shown;
+  for (const std::string& key : model_.Keys()) {
+    const Place place(world_->SlotOf(key), key);
+    if (absl::StartsWith(key, scan.prefix) &&
+        place >= Place(scan.slot, scan.from) &&
+        place < Place(page.next_slot, page.next_from)) {
+      shown[place] = nullptr;
+    }
+  }
+  Place last;
+  for (const kv::ScanPage::Entry& entry : page.entries) {
+    const Place place(world_->SlotOf(entry.key), entry.key);
+    if (!shown.contains(place) || place <= std::exchange(last, place))
+      return absl::StrCat("has ", entry.key, " out of place");
+    shown[place] = &entry;
+  }
+  for (const auto& [place, entry] : shown) {
+    std::string wrong = CheckKey(call, place.second, entry);
+    if (!wrong.empty()) return wrong;
+  }
+  return "";
+}
+
 void Ranges::ReadPages(const kv::Request& request, bool repeats) {
+  const kv::ScanRequest& asked = *request.scan;
+  const std::string prefix(asked.range_prefix());
+  // The model knows only the applications' keys.
+  if (world_->profile().has(Fault::kKeyIndex) &&
+      absl::StartsWith(prefix, kApplicationPrefix) && random_.Chance(1, 2)) {
+    CountPages(asked, request.stale);
+    ScanPages({.prefix = prefix, .max_keys = random_.Chance(1, 2) ? 0U : 3U},
+              request.stale);
+  }
   world_->clients()[random_.Below(world_->clients().size())]->Execute(
       request, nullptr,
       [this, repeats, call = model_.Begin(request)](const kv::Result& result) {

@@ -1,15 +1,17 @@
 // An operator who adds, changes and removes namespaces over the applications'
 // keys, and programs that read ranges of these keys. Session reads and a quota
-// run beside them.
+// run beside them. With the index of all keys, they also count ranges and scan
+// prefixes.
 //
 //   P28 a page of a range is in order and within its bounds and limits, and
 //       its cursor advances; each key that it covers was, at some instant of
-//       its call, as the page shows or omits it
+//       its call, as the page shows or omits it; a count is that of such a page
 //   P30 see sim_index_checks.h
 #ifndef KV739_TESTS_SIMULATION_WORKLOADS_WORLD_RANGES_H_
 #define KV739_TESTS_SIMULATION_WORKLOADS_WORLD_RANGES_H_
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -46,8 +48,18 @@ class Ranges {
   kv::Request DrawRange();
   // `repeats`: another range follows the last page.
   void ReadPages(const kv::Request& request, bool repeats);
+  void CountPages(kv::ScanRequest range, bool stale);
+  void ScanPages(kv::ScanRequest scan, bool stale);
+  // Calls `then` unless the request fails.
+  void Read(
+      const kv::Request& request,
+      std::function<std::string(const Model::Call&, const kv::ScanPage&)> then);
   // These return what is wrong; empty: nothing.
   std::string CheckKeys(const Model::Call& call,
+                        const kv::ScanPage& page) const;
+  std::string CheckCount(const Model::Call& call,
+                         const kv::ScanPage& page) const;
+  std::string CheckScan(const Model::Call& call,
                         const kv::ScanPage& page) const;
   std::string CheckKey(const Model::Call& call, const std::string& key,
                        const kv::ScanPage::Entry* entry) const;

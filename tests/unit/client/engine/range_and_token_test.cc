@@ -1,6 +1,7 @@
 // The merge of a range's pages, and the token of session reads.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -53,6 +54,50 @@ TEST(RangeMerge, EachSlotMustBeInExactlyOnePage) {
     EXPECT_EQ(merge.EndRound(), MergeOutcome::kNotCovered);
     EXPECT_TRUE(merge.TakePage().entries.empty());
   }
+}
+
+TEST(RangeMerge, AScanOfFewKeysIsOnePageInTheOrderOfSlots) {
+  const kv::Request scan = kv::ScanPageRequest({.prefix = "k"});
+  RangeMerge few(scan);
+  few.Add(PartOf('\x0f', {"k1", "k2", "k5"}));
+  few.Add(PartOf('\xf0', {"k3", "k4"}));
+  ASSERT_EQ(few.EndRound(), MergeOutcome::kComplete);
+  const kv::ScanPage page = few.TakePage();
+  EXPECT_EQ(page.entries.size(), 5u);
+  EXPECT_EQ(page.next_slot, kv::kSlotCount);
+  EXPECT_TRUE(std::ranges::is_sorted(page.entries, {}, [](const auto& entry) {
+    return kv::HashSlotOf(entry.key);
+  }));
+  RangeMerge many(scan);
+  many.Add(PartOf('\xff', {"k1"}, "k2"));
+  EXPECT_EQ(many.EndRound(), MergeOutcome::kScan);
+  RangeMerge unanswered(scan);
+  unanswered.Add(PartOf('\x0f', {"k1"}));
+  EXPECT_EQ(unanswered.EndRound(), MergeOutcome::kScan);
+}
+
+TEST(RangeMerge, ACountBeginsAgainIfAGroupsSlotsHaveChanged) {
+  kv::ClusterMap map;
+  map.slots.assign(kv::kSlotCount, raft::GroupId(0));
+  map.slots.back() = raft::GroupId(1);
+  const auto sum = [](uint64_t group, char slots, const std::string& next) {
+    kv::ScanPage page = PartOf(slots, {}, next);
+    page.group = raft::GroupId(group);
+    page.count = 1;
+    return page;
+  };
+  RangeMerge merge(kv::RangeRequest({.counts = true}));
+  EXPECT_EQ(merge.BeginRound(map).size(), 2u);
+  merge.Add(sum(0, '\x0f', "b"));
+  merge.Add(sum(1, '\xf0', "c"));
+  EXPECT_EQ(merge.EndRound(), MergeOutcome::kPartial);
+  EXPECT_EQ(merge.BeginRound(map).at(1).scan->from, "c");
+  merge.Add(sum(0, '\x1f', ""));
+  merge.Add(sum(1, '\xe0', ""));
+  EXPECT_EQ(merge.EndRound(), MergeOutcome::kNotCovered);
+  EXPECT_EQ(merge.BeginRound(map).at(1).scan->from, "");
+  RangeMerge old(kv::RangeRequest({.counts = true}), kv::kOldestLevel);
+  EXPECT_FALSE(old.BeginRound(map).at(0).scan->counts);
 }
 
 TEST(RangeMerge, EndsWhereTheFirstGroupHasEnded) {

@@ -1101,7 +1101,7 @@ TEST(DirectoryCodec, ARaiseWithAbsentServersIsRememberedUntilAllHaveRun) {
   const ClusterMap first = MapOf({3});
   const std::string raise =
       EncodeDirectoryChange(RaiseLevel{15, 0, 77, true, /*some_absent=*/true});
-  EXPECT_EQ(absl::BytesToHexString(raise), "01240f004d0000000000000001");
+  EXPECT_EQ(absl::BytesToHexString(raise), "01240f004d00000000000000010100");
   const auto map = ApplyDirectoryChange(&first, *DecodeDirectoryChange(raise));
   ASSERT_TRUE(map.ok());
   EXPECT_TRUE(map->has_unseen_servers);

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -129,6 +130,112 @@ TEST_F(NamespaceHostTest, RangesAreTheSameWithAndWithoutTheIndex) {
   cluster_->Tick(30);
   ExpectRange("b/", "b0", kv::RangeMethod::kAllSlots);
   EXPECT_EQ(IndexedKeys(0), 0u);
+}
+
+class KeyIndexHostTest : public NamespaceHostTest {
+ protected:
+  void SetUp() override {
+    HostOptions options;
+    options.key_index = true;
+    cluster_ = std::make_unique<testing::HostCluster>(
+        5, options, 3, testing::HostCluster::kNotOpened);
+    for (uint64_t group = 0; group < 3; ++group)
+      cluster_->ElectLeader(Group(group));
+    cluster_->Tick(30);
+    ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kOldestLevel, 0, 77}).ok());
+    cluster_->Tick(30);
+  }
+  void RaiseLevel() {
+    ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kFeatureLevel}).ok());
+    cluster_->Tick(30);
+  }
+  void StallBackground(bool stalled) {
+    for (int node = 0; node < 5; ++node)
+      cluster_->StallBackground(node, stalled);
+  }
+  // None if a page was not counted by the groups.
+  std::optional<uint64_t> Count(kv::ScanRequest range = {}) {
+    range.counts = true;
+    for (uint64_t keys = 0;;) {
+      const kv::Result result = Page(kv::RangeRequest(range));
+      if (!result.ok() || !result.page->count) return std::nullopt;
+      keys += *result.page->count;
+      if (!result.page->more) return keys;
+      range.ContinueAt(result.page->next_from);
+    }
+  }
+  // Of the key as a prefix, from the start of its group's run of slots.
+  kv::ScanPage ScanRunOf(const std::string& key) {
+    const std::vector<Group>& owners = cluster_->newest_map()->slots;
+    uint32_t slot = kv::HashSlotOf(key);
+    while (slot > 0 && owners[slot - 1] == owners[slot]) --slot;
+    return *Do(kv::ScanPageRequest({.slot = slot, .prefix = key})).page;
+  }
+};
+
+TEST_F(KeyIndexHostTest, AllKeysAreListedWhileTheIndexIsBuilt) {
+  Add({.prefix = "s/", .sorted = true});
+  PutMany("a/", 30);
+  PutMany("s/", 20);
+  ExpectRange("a/", "a0", kv::RangeMethod::kAllSlots);
+  StallBackground(true);
+  RaiseLevel();
+  PutMany("b/", 10);
+  ExpectRange("", "", kv::RangeMethod::kIndexIncomplete, 30);
+  ExpectRange("s/", "s0", kv::RangeMethod::kIndex);
+  for (int n = 10; n < 30; ++n)
+    EXPECT_EQ(ScanRunOf(absl::StrCat("a/", n)).entries.size(), 1u) << n;
+  EXPECT_EQ(Count(), std::nullopt);
+  EXPECT_EQ(Count({.from = "s/", .to = "s0"}), 20u);
+  StallBackground(false);
+  cluster_->Tick(30);
+  ExpectRange("", "", kv::RangeMethod::kIndex);
+  EXPECT_EQ(Count(), 60u);
+  EXPECT_EQ(IndexedKeys(0), 60u);
+  for (int n = 10; n < 30; ++n) {
+    const kv::ScanPage page = ScanRunOf(absl::StrCat("a/", n));
+    EXPECT_EQ(page.entries.size(), 1u);
+    EXPECT_LE(page.seeks, 1u);
+  }
+}
+
+TEST_F(KeyIndexHostTest, ACountFollowsTimesToLive) {
+  RaiseLevel();
+  PutMany("a/", 5);
+  ASSERT_TRUE(Put("renewed", "v", 200).ok());
+  ASSERT_TRUE(Put("renewed", "v", 600'000).ok());
+  ASSERT_TRUE(Put("short", "v", 200).ok());
+  EXPECT_EQ(Count(), 7u);
+  cluster_->Tick(100);
+  EXPECT_EQ(Count(), 6u);
+}
+
+TEST_F(KeyIndexHostTest, ALargeCountEndsWhereItsSlowestGroupIs) {
+  RaiseLevel();
+  for (const char* prefix : {"a", "b", "c", "d", "e", "f"})
+    PutMany(prefix, 900);
+  // Each group's page has 256 keys.
+  const kv::Result first =
+      Page(kv::RangeRequest({.max_keys = 1, .counts = true}));
+  ASSERT_TRUE(first.page->more);
+  EXPECT_EQ(first.page->count,
+            std::distance(keys_.begin(), keys_.find(first.page->next_from)));
+  EXPECT_EQ(Count({.max_keys = 1}), 5400u);
+}
+
+TEST_F(KeyIndexHostTest, ACountOmitsAKeyThatIsStillToBeSwept) {
+  RaiseLevel();
+  PutMany("a/", 5);
+  // The key was deleted in another group, and its slot has returned since.
+  auto& engine = *cluster_->engine(cluster_->ElectLeader(Group(1)));
+  const auto batch = engine.NewBatch();
+  kv::KeyIndex index(Group(1), batch.get());
+  index.Restore(*kv::ReadIndexState(*engine.NewView(), Group(1)));
+  index.Set(KeyIn(1), {.version = 1});
+  index.NoteDeletedSlots();
+  index.WriteTo();
+  ASSERT_TRUE(engine.Apply(batch.get()).ok());
+  EXPECT_EQ(Count(), 5u);
 }
 
 TEST_F(NamespaceHostTest, TheNextLeaderCompletesTheIndex) {

@@ -65,11 +65,11 @@ TEST_F(ConnectionCommandsTest, ATokenReplacesTheIdentityUntilReset) {
   EXPECT_EQ(client_.identity->sender.requester.caller->name, "admin");
   EXPECT_EQ(Call({"select", "15"}), "+OK\r\n");
   EXPECT_EQ(Call({"select", "16"}), "-ERR DB index is out of range\r\n");
-  EXPECT_EQ(client_.database, 15);
+  EXPECT_EQ(client_.database.number, 15);
   EXPECT_EQ(Call({"reset"}), "+RESET\r\n");
   EXPECT_EQ(client_.identity, client_.initial_identity);
   EXPECT_EQ(client_.protocol, Protocol::kResp2);
-  EXPECT_EQ(client_.database, 0);
+  EXPECT_EQ(client_.database.number, 0);
   EXPECT_EQ(Call({"auth", "anyone", "app"}), "+OK\r\n");
   EXPECT_THAT(Call({"select", "1"}), StartsWith("-NOPERM"));
   EXPECT_EQ(Call({"select", "0"}), "+OK\r\n");

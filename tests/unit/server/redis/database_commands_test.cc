@@ -33,12 +33,16 @@ class DatabaseCommandsTest : public SlotFixture {
     return strings;
   }
 
-  Keys Fill(const std::string& prefix, int count, Database database = 0) {
+  std::string Stored(uint8_t database, absl::string_view key) const {
+    return StoredKey({database, client_.database.prefix}, key);
+  }
+
+  Keys Fill(const std::string& prefix, int count, uint8_t database = 0) {
     Keys keys;
     keys.reserve(count);
     for (int n = 0; n < count; ++n) {
       backend_.Put(
-          StoredKey(database, keys.emplace_back(absl::StrCat(prefix, n))));
+          Stored(database, keys.emplace_back(absl::StrCat(prefix, n))));
     }
     return Sorted(keys);
   }
@@ -84,10 +88,10 @@ TEST_F(DatabaseCommandsTest, ASmallDatabaseTakesOneCallAndFewRequests) {
 }
 
 TEST_F(DatabaseCommandsTest, ScanReturnsEachKeyOnceAndFilters) {
-  client_.database = 3;
+  client_.database.number = 3;
   Fill("k", 10);
   const Keys keys = Fill("k", 1500, 3);
-  backend_.Put(StoredKey(3, "k77"), kv::ValueType::kHash);
+  backend_.Put(Stored(3, "k77"), kv::ValueType::kHash);
   EXPECT_EQ(ScanAll({"COUNT", "100"}), keys);
   EXPECT_NEAR(static_cast<double>(calls_), 15, 1);
   EXPECT_EQ(ScanAll({"match", "k14[1-2]"}), Keys({"k141", "k142"}));
@@ -123,6 +127,7 @@ TEST_F(DatabaseCommandsTest, RejectsBadArguments) {
 }
 
 TEST_F(DatabaseCommandsTest, DatabaseZeroSkipsTheOthers) {
+  client_.database.prefix = kv::RedisPrefix::kShort;
   for (const auto function :
        {kv::SlotFunction::kHash, kv::SlotFunction::kTag}) {
     backend_.function = function;
@@ -139,7 +144,7 @@ TEST_F(DatabaseCommandsTest, DatabaseZeroSkipsTheOthers) {
     // All of these are in the slot of the last key.
     const uint32_t slot = backend_.PlaceOf(keys.back()).first;
     for (int n = 0; n < 3000; ++n) {
-      backend_.keys[{slot, StoredKey(1, absl::StrCat(tag, n))}] = {};
+      backend_.keys[{slot, Stored(1, absl::StrCat(tag, n))}] = {};
     }
     EXPECT_EQ(ScanAll(), keys);
     EXPECT_LT(backend_.keys_read, 100u);
@@ -199,14 +204,14 @@ TEST_F(DatabaseCommandsTest, FlushNeedsTheSettingAndKeepsWhatIsNotItsOwn) {
   Fill("k", 1200);
   Fill("k", 2500, 1);
   Fill("k", 5, 2);
-  backend_.Put(absl::StrCat(kScriptPrefix, "sha"));
+  backend_.Put(absl::StrCat(ReservedPrefix(client_.database.prefix, 0), "sha"));
   EXPECT_THAT(Call({"flushdb"}), testing::HasSubstr("redis.allow_flush"));
-  client_.database = 1;
+  client_.database.number = 1;
   EXPECT_THAT(Call({"flushall"}), testing::HasSubstr("redis.allow_flush"));
   EXPECT_EQ(Call({"flushdb", "ASYNC"}), "+OK\r\n");
   EXPECT_EQ(backend_.keys.size(), 1206u);
   services_.allow_flush = true;
-  client_.database = 0;
+  client_.database.number = 0;
   EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
   EXPECT_EQ(backend_.keys.size(), 6u);
   Fill("k", 5);
@@ -215,8 +220,8 @@ TEST_F(DatabaseCommandsTest, FlushNeedsTheSettingAndKeepsWhatIsNotItsOwn) {
 }
 
 TEST_F(DatabaseCommandsTest, FlushDeletesNothingThatMayBeAnotherProgramsKey) {
-  client_.database = 1;
-  const std::string binary = StoredKey(1, "\xac\xed");
+  client_.database = {1, kv::RedisPrefix::kShort};
+  const std::string binary = Stored(1, "\xac\xed");
   backend_.Put(binary);
   EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
   backend_.Put("\xff\x99");
@@ -229,8 +234,19 @@ TEST_F(DatabaseCommandsTest, FlushDeletesNothingThatMayBeAnotherProgramsKey) {
   EXPECT_EQ(backend_.keys.size(), 2502u);
 }
 
+TEST_F(DatabaseCommandsTest, TheLongPrefixLeavesBinaryKeysToDatabaseZero) {
+  const Keys keys = {"\xff\x01\xac\xed", "\xff\x99"};
+  for (const std::string& key : keys) backend_.Put(key);
+  Fill("\xac", 2500, 1);
+  EXPECT_EQ(ScanAll(), keys);
+  client_.database.number = 1;
+  EXPECT_EQ(Call({"dbsize"}), ":2500\r\n");
+  EXPECT_EQ(Call({"flushdb"}), "+OK\r\n");
+  EXPECT_EQ(backend_.keys.size(), keys.size());
+}
+
 TEST_F(DatabaseCommandsTest, FlushSplitsLargeBatchesAndReportsAPartialEnd) {
-  client_.database = 1;
+  client_.database.number = 1;
   Fill("k", 400, 1);
   backend_.fails =
       [this](const kv::Request& request) -> std::optional<kv::Result> {
@@ -248,7 +264,7 @@ TEST_F(DatabaseCommandsTest, FlushSplitsLargeBatchesAndReportsAPartialEnd) {
 
 // The values of several pages could keep a group from sending its heartbeats.
 TEST_F(DatabaseCommandsTest, FlushDeletesEachPageSeparately) {
-  client_.database = 1;
+  client_.database.number = 1;
   Fill("k", 2500, 1);
   size_t most_keys = 0;
   backend_.fails = [&](const kv::Request& request) {
@@ -263,7 +279,7 @@ TEST_F(DatabaseCommandsTest, FlushDeletesEachPageSeparately) {
 }
 
 TEST_F(DatabaseCommandsTest, AFailedFlushCountsTheDeletionsInFlight) {
-  client_.database = 1;
+  client_.database.number = 1;
   for (const bool scan_fails : {false, true}) {
     Fill("k", 2500, 1);
     backend_.fails =

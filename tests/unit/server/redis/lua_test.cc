@@ -77,7 +77,7 @@ std::string RunLua(LuaInterpreter& lua, const std::string& body,
 std::string RunInProcess(
     ScriptRunner& runner, const std::string& body,
     const std::function<void()>& on_read = [] {}) {
-  Call call = FindCommand("eval")->CallWith({"eval", body, "0"}, 0, 1);
+  Call call = FindCommand("eval")->CallWith({"eval", body, "0"}, {}, 1);
   call.script = std::make_shared<Script>(Script{Sha1Hex(body), body});
   const Job job{
       .calls = {call},

@@ -47,7 +47,8 @@ class ScriptStoreTest : public ::testing::Test {
   }
 
   const std::string sha_ = Sha1Hex("PING");
-  const std::string key_ = absl::StrCat(kScriptPrefix, sha_);
+  const std::string key_ =
+      absl::StrCat(ReservedPrefix(kv::RedisPrefix::kLong, 0), sha_);
   FakeBackend backend_;
   TestServer first_{&backend_};
   TestServer second_{&backend_};
@@ -83,10 +84,14 @@ TEST_F(ScriptStoreTest, OnlyTheScriptOfAnEvalExpires) {
 
 TEST_F(ScriptStoreTest, AFlushReachesOtherServers) {
   for (int i = 0; i < 450; ++i) {
-    backend_.Put(absl::StrCat(kScriptPrefix, Sha1Hex(absl::StrCat(i))), "");
+    backend_.Put(absl::StrCat(ReservedPrefix(kv::RedisPrefix::kLong, 0),
+                              Sha1Hex(absl::StrCat(i))),
+                 "");
   }
   backend_.Put("data", "");
-  backend_.Put(absl::StrCat(kScriptPrefix, "a binary key"), "");
+  backend_.Put(
+      absl::StrCat(ReservedPrefix(kv::RedisPrefix::kLong, 0), "a binary key"),
+      "");
   for (int round = 0; round < 2; ++round) {
     Ask(here_, "SCRIPT LOAD PING");
     EXPECT_EQ(EvalSha(there_), "+PONG");
@@ -96,22 +101,6 @@ TEST_F(ScriptStoreTest, AFlushReachesOtherServers) {
     backend_.time += ScriptStore::kFlushDelay;
     EXPECT_THAT(EvalSha(there_), StartsWith("-NOSCRIPT"));
   }
-}
-
-TEST_F(ScriptStoreTest, AFlushOfFewScriptsDoesNotScanTheSlots) {
-  Ask(here_, "SCRIPT LOAD PING");
-  backend_.intercept =
-      [this](const kv::Request& request) -> std::optional<kv::Result> {
-    EXPECT_FALSE(request.IsScan());
-    if (!request.IsRange()) return std::nullopt;
-    EXPECT_EQ(request.scan->range_prefix(), kScriptPrefix);
-    kv::Result result;
-    result.page = std::make_shared<kv::ScanPage>();
-    result.page->entries.emplace_back().key = key_;
-    return result;
-  };
-  EXPECT_EQ(Ask(here_, "SCRIPT FLUSH"), "+OK");
-  EXPECT_FALSE(backend_.keys.contains(key_));
 }
 
 TEST_F(ScriptStoreTest, ScriptsRunIfTheClusterCannotHoldThem) {

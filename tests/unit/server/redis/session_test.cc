@@ -111,6 +111,7 @@ TEST_F(SessionTest, AHashKeepsItsExpiryExactly) {
 
 TEST_F(SessionTest, APipelineSeesTheTimeToLiveOfANamespace) {
   const auto map = std::make_shared<kv::ClusterMap>();
+  map->feature_level = kv::kFeatureLevel;
   map->namespaces = {{{.name = "c", .prefix = "c/", .max_ttl_ms = 60'000}}};
   backend_.before_write = [&map](kv::Request* write) {
     return server::ApplyNamespaceTtl(map->namespaces, write);
@@ -588,11 +589,36 @@ TEST_F(SessionTest, AFullOutputStopsAPipelineUntilItIsRead) {
 TEST_F(SessionTest, KeysThatCannotExistAreMissing) {
   Pipeline({"SELECT 1", "SET k secret", "SELECT 0"});
   for (const std::string& key :
-       {std::string(4097, 'k'), std::string(), StoredKey(1, "k")}) {
+       {std::string(4097, 'k'), std::string(), StoredKey({1}, "k")}) {
     EXPECT_THAT(Pipeline({"GET " + key, "DEL " + key, "SET " + key + " v"}),
                 ElementsAre("$-1", ":0", StartsWith("-ERR")));
   }
-  EXPECT_EQ(backend_.keys.at(StoredKey(1, "k")).bytes, "secret");
+  EXPECT_EQ(backend_.keys.at(StoredKey({1}, "k")).bytes, "secret");
+}
+
+TEST_F(SessionTest, BinaryKeysAreOfNoOtherDatabase) {
+  EXPECT_THAT(Pipeline({"SET \xff\x01k 0", "SELECT 1", "GET k", "SET k 1",
+                        "SELECT 0", "INCR \xff\x01k"}),
+              ElementsAre("+OK", "+OK", "$-1", "+OK", "+OK", ":1"));
+}
+
+TEST_F(SessionTest, KeysGetThePrefixOfTheOpenedCluster) {
+  auto map = std::make_shared<kv::ClusterMap>();
+  TestServer server(&backend_, {.map = [&map] { return map; }});
+  backend_.intercept = [&map](const kv::Request& /*request*/) {
+    if (!map->opened()) map->redis_prefix = kv::RedisPrefix::kLong;
+    map->feature_level = kv::kFeatureLevel;
+    return std::optional<kv::Result>();
+  };
+  const auto client = server.Connect();
+  client->Send({"SELECT 1", "SET k new"});
+  backend_.RunUntilIdle();
+  map->redis_prefix = kv::RedisPrefix::kShort;
+  client->Send({"SET k old"});
+  backend_.RunUntilIdle();
+  EXPECT_EQ(backend_.keys.at(std::string("\xff\0kv739:db\x01k", 12)).bytes,
+            "new");
+  EXPECT_EQ(backend_.keys.at("\xff\x01k").bytes, "old");
 }
 
 TEST_F(SessionTest, TheScriptsOfAnExecShareOneTimeLimit) {
