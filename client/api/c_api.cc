@@ -129,6 +129,7 @@ void kv739_allow_open_after_fork(void) {}
 
 void kv739_close(kv739_client* client) {
   if (client == nullptr) return;
+  const kv739::client::DeferCancellation deferred;
   if (client->client->InOwnCallback()) {
     Fail(KV739_E_INVALID,
          "kv739_close cannot be called from a callback of the same client; the "

@@ -269,6 +269,9 @@ const char* kv739_range_job_advice(const kv739_range_job* job) {
   return job == nullptr ? "" : kv739::kv::AdviceFor(job->job->method());
 }
 
-void kv739_range_job_free(kv739_range_job* job) { delete job; }
+void kv739_range_job_free(kv739_range_job* job) {
+  const kv739::client::DeferCancellation deferred;
+  delete job;
+}
 
 }  // extern "C"

@@ -199,6 +199,9 @@ int kv739_call_wait(kv739_call* call, int wait_ms, kv739_result** result) {
   });
 }
 
-void kv739_call_free(kv739_call* call) { delete call; }
+void kv739_call_free(kv739_call* call) {
+  const kv739::client::DeferCancellation deferred;
+  delete call;
+}
 
 }  // extern "C"
