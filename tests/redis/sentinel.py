@@ -40,7 +40,7 @@ def master_at(host: str, name: str) -> str:
 
 
 class OnHosts(fixture.Case):
-    """`first` is the host with the lowest server id, which the shared name prefers."""
+    """`first` is the host that the shared name means."""
 
     tls = False
 
@@ -65,7 +65,24 @@ class OnHosts(fixture.Case):
         self.token = (cluster.kv739("token", "add", "app", "--role", "writer").stdout.strip()
                       if self.tls else "")
         by_id = sorted(cluster.status()["servers"], key=lambda one: int(one["id"], 16))
-        self.first, *self.others = [one["server"].split(":")[0] for one in by_id]
+        self.by_id = [one["server"].split(":")[0] for one in by_id]
+        self.first, *self.others = sorted(self.by_id, key=self.await_shared().__ne__)
+
+    def ask(self, host: str, *words: str) -> list[str]:
+        tls = ["--tls", "--cacert", "ca.crt"] * self.tls
+        return self.cluster.call(
+            ["redis-cli", *tls, "-h", host, "-p", "26379", "sentinel", *words]).stdout.split()
+
+    def await_shared(self) -> str:
+        named: set[str] = set()
+
+        def agree() -> bool:
+            named.clear()
+            named.update(" ".join(self.ask(host, "get-master-addr-by-name", "kv739-shared"))
+                         for host in HOSTS)
+            return len(named) == 1 and "" not in named
+        fixture.wait_for("one shared master", agree)
+        return named.pop().split()[0]
 
     def on(self, host: str | None) -> list[str]:
         return ["nsenter", f"--net=/proc/{self.networks[host]}/ns/net"] if host else []
@@ -101,7 +118,7 @@ class Protocol(OnHosts):
         sentinel = self.enterContext(Connection(26379, host=third))
         fixture.wait_for("the other sentinels", lambda: [
             one[1] for one in sentinel.call("SENTINEL", "SENTINELS", "any")
-        ] == [f"{host}:26379".encode() for host in (first, second)])
+        ] == [f"{host}:26379".encode() for host in self.by_id if host != third])
         fixture.wait_for("agreement", lambda: all(
             (master_at(host, "any"), master_at(host, "kv739-shared")) == (host, first)
             for host in HOSTS))
@@ -124,13 +141,14 @@ class Protocol(OnHosts):
         # a notice, and they are sent twice a second.
         time.sleep(1)
         self.stop()
-        for subscriber in (own, sentinel):
+        for subscriber, masters in ((own, self.others), (sentinel, [third])):
+            # A healthy sentinel announces its own server, as it would answer.
             # The notice that a new server is ready may still be on its way.
             self.assertIn(
                 [b" ".join(subscriber.read()).decode() for _ in range(6)][2:4],
                 [[f"pmessage +s* +sdown master mymaster {first} 6379",
                   f"pmessage +s* +switch-master mymaster {first} 6379 {other} 6379"]
-                 for other in self.others])
+                 for other in masters])
         fixture.wait_for("a write", lambda: client.call("SET", "a", 1) == resp.OK)
 
         self.cluster.kill(f"{second}:50051")
@@ -194,10 +212,8 @@ class Plain(OnHosts):
             print(f"seconds: {took}", end=" ", file=sys.stderr)
 
     def await_sentinels(self, host: str, count: int) -> None:
-        tls = ["--tls", "--cacert", "ca.crt"] * self.tls
-        fixture.wait_for("ready sentinels", lambda: self.cluster.call(
-            ["redis-cli", *tls, "-h", host, "-p", "26379", "sentinel", "sentinels", "any"]
-        ).stdout.split().count("sentinel") == count)
+        fixture.wait_for("ready sentinels",
+                         lambda: self.ask(host, "sentinels", "any").count("sentinel") == count)
 
     def check_failover(self, fault: Callable[[], None]) -> None:
         for host in HOSTS:

@@ -39,7 +39,8 @@ std::string LocalAddressOf(int fd) {
   sockaddr_storage address = {};
   socklen_t size = sizeof address;
   getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size);
-  return FormatAddress(address);
+  // A socket for both families has an IPv4 address within an IPv6 address.
+  return kv::Address{server::NumericHost(address), PortOf(address)}.ToString();
 }
 
 }  // namespace

@@ -152,16 +152,16 @@ PollingListener::~PollingListener() {
 }
 
 void PollingListener::TickFailover() {
-  const std::vector<Switch> switches = failover_.Tick(stopping_);
+  const std::vector<raft::NodeId> lost = failover_.Tick(stopping_);
   if (!stopping_) poller_->After(Failover::kTick, [this] { TickFailover(); });
   const bool drops = failover_.MustDropClients();
-  if (switches.empty() && !drops) return;
+  if (lost.empty() && !drops) return;
   const absl::Duration since =
       backend_.MonotonicTime() - Failover::kPatienceTicks * Failover::kTick;
   for (const auto& connection : AllConnections()) {
     Session* const session = connection->session();
     if (session == nullptr) continue;
-    for (const Switch& one : switches) session->Announce(one);
+    for (const raft::NodeId one : lost) session->Announce(one);
     if (drops && session->client().connected_at <= since)
       connection->SendAway();
   }

@@ -73,7 +73,7 @@ class Session final : public LocalOwner,
   bool Detach();
 
   // Sends its events, if this is a subscriber of the sentinel.
-  void Announce(const Switch& change);
+  void Announce(raft::NodeId lost);
 
   const ClientState& client() const { return client_; }
   // The client may need this connection to learn the outcome of a write. One

@@ -163,7 +163,7 @@ void Session::OnMessage(TopicKind kind, const std::string& topic,
   output_->Push(message.Take());
 }
 
-void Session::Announce(const Switch& change) {
+void Session::Announce(raft::NodeId lost) {
   if (!client_.asks_sentinel) return;
   const auto publish = [this](const char* channel, const std::string& text) {
     if (client_.topics[kChannel].contains(channel))
@@ -177,11 +177,16 @@ void Session::Announce(const Switch& change) {
   const auto& listed = services_->failover->names();
   std::set<std::string> names(listed.begin(), listed.end());
   if (!client_.master_name.empty()) names.insert(client_.master_name);
-  const auto& [from, to] = change;
+  const std::string host =
+      kv::Address::Parse(client_.local_address).value_or(kv::Address()).host;
+  const kv::Address from = services_->failover->AddressOf(lost, host);
   for (const std::string& name : names) {
-    const std::string lost = absl::StrCat(name, " ", from.host, " ", from.port);
-    publish("+sdown", "master " + lost);
-    publish("+switch-master", absl::StrCat(lost, " ", to.host, " ", to.port));
+    const std::string old = absl::StrCat(name, " ", from.host, " ", from.port);
+    publish("+sdown", "master " + old);
+    // Clients ignore the old address, so the new one is the answer to a query.
+    if (const auto to = services_->failover->Master(name, host))
+      publish("+switch-master",
+              absl::StrCat(old, " ", to->host, " ", to->port));
   }
 }
 

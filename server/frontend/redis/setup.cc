@@ -12,6 +12,7 @@
 #include "server/os/listen_address.h"
 #include "server/os/local_address.h"
 #include "server/os/open_files.h"
+#include "server/redis/failover/announced_hosts.h"
 
 namespace kv739::redis {
 namespace {
@@ -177,6 +178,13 @@ absl::StatusOr<std::unique_ptr<FrontEnd>> FrontEnd::Start(
       } else if (!IsAutomatic(settings.redis_host)) {
         options.failover.address.host = server::LocalHostOf(more->front().fd());
       }
+      std::vector<std::string> listening;
+      for (const Socket& socket : *sockets) {
+        listening.push_back(server::LocalHostOf(socket.fd()));
+      }
+      options.failover.hosts = [listening](const std::string& known) {
+        return AnnouncedHosts(listening, InterfaceAddresses(), known);
+      };
       options.failover.names = absl::StrSplit(
           absl::StrCat(settings.redis_sentinel_names, ",", kSharedMaster), ',');
       absl::c_move(*more, std::back_inserter(*sockets));

@@ -14,13 +14,16 @@
 namespace kv739::redis {
 namespace {
 
+std::string ReachedHost(const LocalContext& context) {
+  const auto local = kv::Address::Parse(context.client.local_address);
+  return local.ok() ? local->host : "";
+}
+
 // If there is none, the connection ends without a reply. That is the only way
 // to make every client ask the next sentinel.
 std::optional<kv::Address> MasterOrClose(const LocalContext& context,
                                          absl::string_view name) {
-  const auto local = kv::Address::Parse(context.client.local_address);
-  auto master =
-      context.services.failover->Master(name, local.ok() ? local->host : "");
+  auto master = context.services.failover->Master(name, ReachedHost(context));
   if (master) return master;
   context.client.closing = true;
   context.reply = Reply(context.client.protocol);
@@ -55,7 +58,8 @@ void SentinelMaster(const LocalContext& context) {
   for (const std::string& name : names) {
     const auto master = MasterOrClose(context, name);
     if (!master) return;
-    const size_t others = context.services.failover->OtherSentinels().size();
+    const size_t others =
+        context.services.failover->OtherSentinels(ReachedHost(context)).size();
     AddInstance(
         context.reply, name, *master,
         {"flags", "master", "role-reported", "master", "num-slaves", "0",
@@ -64,7 +68,8 @@ void SentinelMaster(const LocalContext& context) {
 }
 
 void SentinelOthers(const LocalContext& context) {
-  const auto others = context.services.failover->OtherSentinels();
+  const auto others =
+      context.services.failover->OtherSentinels(ReachedHost(context));
   context.reply.Array(others.size());
   for (const kv::Address& one : others)
     AddInstance(context.reply, one.ToString(), one, {"flags", "sentinel"});

@@ -5,6 +5,9 @@
 
 #include <functional>
 #include <map>
+#include <optional>
+#include <string>
+#include <vector>
 
 #include "server/membership/neighbors.h"
 #include "server/metrics/serving_monitor.h"
@@ -14,10 +17,6 @@ namespace kv739::redis {
 inline constexpr int kSentinelOffset = 20'000;  // from the Redis port
 // The master name for which all sentinels name the same server.
 inline constexpr char kSharedMaster[] = "kv739-shared";
-
-struct Switch {
-  kv::Address from, to;
-};
 
 class Failover {
  public:
@@ -35,16 +34,21 @@ class Failover {
     std::function<std::map<raft::NodeId, std::string>()> take_notices;
     kv::Address address;             // for clients; an empty host is automatic
     std::vector<std::string> names;  // of masters; empty: this is no sentinel
+    // For an automatic host: AnnouncedHosts() of the Redis port.
+    std::function<std::vector<std::string>(const std::string& known)> hosts;
   };
   explicit Failover(Parts parts) : parts_(std::move(parts)) {}
 
-  // Returns what subscribers must be told. It precedes the other calls.
-  std::vector<Switch> Tick(bool stopping);
+  // Returns the servers whose loss subscribers must be told. It precedes the
+  // other calls.
+  std::vector<raft::NodeId> Tick(bool stopping);
   bool MustDropClients() const { return parts_.monitor->MustDropClients(); }
   // None if no known server can serve. The client has reached `local_host`.
   std::optional<kv::Address> Master(absl::string_view name,
                                     const std::string& local_host);
-  std::vector<kv::Address> OtherSentinels() const;
+  // In the family of `local_host`, if that server accepts clients in it.
+  kv::Address AddressOf(raft::NodeId id, const std::string& local_host) const;
+  std::vector<kv::Address> OtherSentinels(const std::string& local_host) const;
   const std::vector<std::string>& names() const { return parts_.names; }
 
  private:
@@ -65,6 +69,12 @@ class Failover {
     }
     bool is_missed = false;  // by any sentinel
   };
+  // From feature level 15 on, it follows a notice.
+  struct Supplement {
+    std::string second_host;  // of the other family; may be empty
+    raft::NodeId shared;      // its choice for kSharedMaster
+    static auto Fields(auto& s) { return std::tie(s.second_host, s.shared); }
+  };
   struct Server {
     Seen own;
     std::string receiver_host;          // as that server sees this one
@@ -72,13 +82,16 @@ class Failover {
     static auto Fields(auto& s) {       // its notice
       return std::tie(s.own, s.receiver_host, s.seen);
     }
+    Supplement more;
     int silent_ticks = 0;
   };
 
   void Refresh();
   Seen See(raft::NodeId id) const;
-  // States above `enough` count as equal. Null if all servers are down.
-  const Seen* Best(State enough) const;
+  // States above `enough` count as equal. None if all servers are down.
+  std::optional<raft::NodeId> Best(State enough) const;
+  std::optional<raft::NodeId> Shared() const;
+  void ChooseOwnHosts(const kv::Address& member);
 
   const Parts parts_;
   std::map<raft::NodeId, Server> servers_;  // the sentinels, including this one

@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "server/host/host.h"
+#include "server/redis/failover/announced_hosts.h"
 
 namespace kv739::redis {
 namespace {
@@ -37,7 +38,10 @@ class RedisFailover : public testing::Test {
                     &monitor,
                     [this] { return std::exchange(notices, {}); },
                     {"", 6379},
-                    {"mymaster"}}) {
+                    {"mymaster"},
+                    [this](const std::string& known) {
+                      return std::vector{known, absl::StrCat("fd00::", n)};
+                    }}) {
       neighbors.OnNewMap();
     }
     void Send(raft::NodeId, std::vector<server::GroupMessage>) override {}
@@ -51,7 +55,7 @@ class RedisFailover : public testing::Test {
              test->broken_ != std::set{n, other};
     }
     std::string RemoteHost(raft::NodeId peer) const override {
-      return absl::StrCat("10.0.0.", test->PositionOf(peer));
+      return absl::StrCat(test->subnet_, test->PositionOf(peer));
     }
     void SetMapEpoch(uint64_t) override {}
 
@@ -71,6 +75,7 @@ class RedisFailover : public testing::Test {
   // Servers from `members` on are spares.
   void Start(int count, int members, const std::set<int>& earlier = {}) {
     kv::ClusterMap map;
+    map.feature_level = level_;
     map.groups.emplace_back();
     for (int n = 0; n < count; ++n) {
       ids_.emplace_back(n + 1);
@@ -88,8 +93,11 @@ class RedisFailover : public testing::Test {
       for (Node& node : nodes_) {
         if (!node.runs) continue;
         if (node.monitor.Tick()) ++node.times_sent_away;
-        for (const Switch& one : node.failover.Tick(false))
-          node.announced.push_back(one.from.host + " " + one.to.host);
+        for (const raft::NodeId lost : node.failover.Tick(false)) {
+          node.announced.push_back(
+              node.failover.AddressOf(lost, "").host + " " +
+              node.failover.Master(kSharedMaster, "")->host);
+        }
       }
     }
   }
@@ -116,6 +124,8 @@ class RedisFailover : public testing::Test {
   static constexpr int kLong = 3 * Failover::kPatienceTicks;
   std::set<int> broken_;  // the ends of a link
   std::string host_;      // of all servers, if it is not empty
+  std::string subnet_ = "10.0.0.";
+  uint32_t level_ = kv::kFeatureLevel;
   std::vector<raft::NodeId> ids_;
   std::optional<server::MapHolder> maps_;
   std::deque<Node> nodes_;
@@ -129,7 +139,7 @@ TEST_F(RedisFailover, NamesItselfOrTheSharedServerByItsIpAddress) {
     EXPECT_EQ(node.failover.Master(kSharedMaster, "127.0.0.1")->ToString(),
               "10.0.0.0:6379");
   }
-  EXPECT_THAT(nodes_[1].failover.OtherSentinels(),
+  EXPECT_THAT(nodes_[1].failover.OtherSentinels(""),
               ElementsAre(kv::Address{"10.0.0.0", 26379},
                           kv::Address{"10.0.0.2", 26379}));
 }
@@ -138,15 +148,62 @@ TEST_F(RedisFailover, AServerThatIsNotReadyGetsNoNewClientsButKeepsItsOwn) {
   Start(3, 3);
   nodes_[0].ability = Ability::kUnready;
   Tick(Failover::kPatienceTicks - 1);
-  EXPECT_EQ(Masters("any"), "112");
+  EXPECT_EQ(Masters("any"), "012") << "an election must move no client";
   EXPECT_EQ(Masters(kSharedMaster), "000");
   Tick(kLong);
+  EXPECT_EQ(Masters("any"), "112");
   EXPECT_EQ(Masters(kSharedMaster), "111");
   for (Node& node : nodes_) node.ability = Ability::kUnready;
   Tick(kLong);
   EXPECT_EQ(Masters("any"), "012");
   EXPECT_EQ(Dropping(), "");
   for (const Node& node : nodes_) EXPECT_THAT(node.announced, IsEmpty());
+}
+
+TEST_F(RedisFailover, NamesTheCurrentAddressInTheClientsFamily) {
+  Start(3, 3);
+  Failover& sentinel = nodes_[1].failover;
+  EXPECT_EQ(sentinel.Master(kSharedMaster, "fd00::1")->host, "fd00::0");
+  EXPECT_EQ(sentinel.OtherSentinels("fd00::1").back().host, "fd00::2");
+  subnet_ = "10.1.0.";
+  Tick(3);
+  EXPECT_EQ(sentinel.Master(kSharedMaster, "10.1.0.1")->host, "10.1.0.0");
+}
+
+TEST_F(RedisFailover, TheSharedMasterStaysWhenAnEarlierOneReturns) {
+  Start(3, 3);
+  nodes_[0].side = 1;
+  Tick(kLong);
+  nodes_[0].side = 0;
+  Tick(kLong);
+  EXPECT_EQ(Masters(kSharedMaster), "111");
+}
+
+TEST_F(RedisFailover, DuringAnUpgradeTheLowestIdIsTheSharedMaster) {
+  level_ = kv::kOldestLevel;
+  Start(3, 3);
+  nodes_[0].side = 1;
+  Tick(kLong);
+  nodes_[0].side = 0;
+  Tick(kLong);
+  EXPECT_EQ(Masters(kSharedMaster), "000");
+}
+
+TEST(AnnouncedHosts, AreThoseAtWhichTheRedisPortListens) {
+  const std::vector<InterfaceAddress> interfaces = {{"lo", "127.0.0.1"},
+                                                    {"docker0", "172.17.0.1"},
+                                                    {"eth0", "10.0.0.1"},
+                                                    {"eth0", "fd00::1"},
+                                                    {"eth0", "fd00::2"}};
+  const auto hosts = [&](const std::vector<std::string>& listening,
+                         const std::string& known) {
+    return AnnouncedHosts(listening, interfaces, known);
+  };
+  EXPECT_THAT(hosts({"0.0.0.0"}, "fd00::1"), ElementsAre("10.0.0.1"));
+  EXPECT_THAT(hosts({"::"}, "fd00::2"), ElementsAre("10.0.0.1", "fd00::2"));
+  EXPECT_THAT(hosts({"::1", "fd00::1"}, "fd00::2"), ElementsAre("fd00::1"));
+  EXPECT_THAT(hosts({"0.0.0.0"}, "192.0.2.1"), ElementsAre("192.0.2.1"));
+  EXPECT_THAT(hosts({"127.0.0.1"}, "10.0.0.1"), IsEmpty());
 }
 
 TEST_F(RedisFailover, OnlyTheMajorityAnnouncesAPartition) {
@@ -203,7 +260,7 @@ TEST_F(RedisFailover, OneBrokenLinkLosesNoServer) {
       Tick(1);
       ASSERT_EQ(Masters(kSharedMaster), "0000");
     }
-    EXPECT_EQ(nodes_[0].failover.OtherSentinels().size(), 3u);
+    EXPECT_EQ(nodes_[0].failover.OtherSentinels("").size(), 3u);
   }
   for (const Node& node : nodes_) EXPECT_THAT(node.announced, IsEmpty());
   nodes_[0].side = 1;
