@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "kv/net/dialer.h"
 #include "kv/net/socket.h"
 
 namespace kv739 {
@@ -32,6 +33,9 @@ std::string NumericTarget(const std::vector<SocketAddress>& addresses) {
 }
 
 std::string TargetOf(const std::string& address) {
+  if (const auto detour = DetourTo(address); !detour.empty()) {
+    return NumericTarget(detour);
+  }
   auto found = ResolveHostPort(address, /*numeric_only=*/true);
   if (!found.ok() &&
       !NamesInHostsFile(address.substr(0, address.rfind(':'))).empty()) {

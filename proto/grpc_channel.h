@@ -4,7 +4,8 @@
 // them. Only an environment variable selects another resolver, and a library
 // must not change that for its program. So such names are resolved here, by the
 // system's resolver, as for all other connections. gRPC resolves the remaining
-// names, without blocking the caller, and again when a connection fails.
+// names, without blocking the caller, and again when a connection fails. It
+// waits long for a silent address, so a known detour (kv/net/dialer.h) is used.
 //
 // Threads: any.
 #ifndef KV739_PROTO_GRPC_CHANNEL_H_

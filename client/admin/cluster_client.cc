@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ranges>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -16,6 +17,7 @@
 #include "client/link/rejection.h"
 #include "kv/base/types.h"
 #include "kv/cluster/server_spelling.h"
+#include "kv/net/dialer.h"
 #include "kv/request/recovery.h"
 #include "proto/grpc_channel.h"
 #include "proto/grpc_clock.h"
@@ -108,6 +110,18 @@ void DropStaleRecords(const v1::GetMapResponse& map,
                           return node.address() == server.address;
                         });
   });
+}
+
+bool ListsSameServers(const kv::ClusterFile& file,
+                      const std::vector<ServerAnswer>& listed) {
+  return std::ranges::equal(
+      file.servers, listed, {},
+      [](const kv::ServerLine& line) { return line.address.ToString(); },
+      &ServerAnswer::address);
+}
+
+bool IsAmong(const std::string& address, const std::vector<kv::Address>& all) {
+  return std::ranges::contains(all, address, &kv::Address::ToString);
 }
 
 bool IsSlow(const ServerAnswer& server) {
@@ -310,6 +324,31 @@ std::vector<Rpc*> ClusterClient::HandleConnectionFailures(
   return again;
 }
 
+// gRPC tries the addresses of a name in turn, and waits long for each.
+std::vector<Rpc*> ClusterClient::HandleSilentAddresses(
+    const std::vector<Rpc*>& calls) {
+  std::map<std::string, std::vector<Rpc*>> by_name;
+  std::unique_lock lock(mutex_);
+  for (Rpc* rpc : calls) {
+    if (absl::IsDeadlineExceeded(rpc->status) &&
+        rpc->state == GRPC_CHANNEL_CONNECTING) {
+      by_name[ReachedAs(rpc->address)].push_back(rpc);
+    }
+  }
+  lock.unlock();
+  FindDetours(std::ranges::to<std::vector>(std::views::keys(by_name)));
+  std::vector<Rpc*> again;
+  lock.lock();
+  for (const auto& [name, late] : by_name) {
+    if (DetourTo(name).empty()) continue;
+    channels_.erase(name);
+    for (Rpc* rpc : late) {
+      if (ServiceOf(*rpc->request) != "Admin") again.push_back(rpc);
+    }
+  }
+  return again;
+}
+
 void ClusterClient::CallAll(std::vector<Rpc>* calls,
                             const CallOptions& options) {
   std::vector<Rpc*> open;
@@ -317,7 +356,12 @@ void ClusterClient::CallAll(std::vector<Rpc>* calls,
   for (Rpc& rpc : *calls) open.push_back(&rpc);
   for (int attempt = 0; attempt < 2 && !open.empty(); ++attempt) {
     Attempt(open, options);
+    const bool has_time = attempt == 0 && options.deadline - SteadyNow() >
+                                              absl::FromChrono(kDetourSearch);
+    const auto detoured =
+        has_time ? HandleSilentAddresses(open) : std::vector<Rpc*>();
     open = HandleConnectionFailures(open);
+    open.insert(open.end(), detoured.begin(), detoured.end());
   }
 }
 
@@ -390,7 +434,8 @@ void ClusterClient::SetCluster(const kv::ClusterIdentity& cluster) {
   cluster_is_set_ = true;
 }
 
-std::string ClusterClient::HoldVote(const std::vector<ServerAnswer>& listed) {
+std::string ClusterClient::HoldVote(const std::vector<ServerAnswer>& listed,
+                                    const Maps& maps) {
   kv::ClusterVote vote;
   for (const ServerAnswer& server : listed) {
     if (server.cluster) vote.Add(server.address, *server.cluster);
@@ -401,6 +446,17 @@ std::string ClusterClient::HoldVote(const std::vector<ServerAnswer>& listed) {
   // The adopted cluster's servers may be down for a moment.
   if (winner && cluster_ && winner->id != cluster_->id) {
     winner = vote.Winner(listed.size() / 2 + 1);
+  }
+  // A changed list may lead to any cluster.
+  if (winner && cluster_ && winner->id != cluster_->id &&
+      !ListsSameServers(file_, listed) &&
+      maps.at(winner->ToString()).promotion().from_generation() !=
+          cluster_->generation &&
+      std::ranges::none_of(maps.at(winner->ToString()).nodes(),
+                           [this](const v1::Node& node) {
+                             return IsAmong(node.address(), members_);
+                           })) {
+    return "";
   }
   if (winner) cluster_ = winner;
   return cluster_ ? "" : vote.DescribeTie();
@@ -451,10 +507,15 @@ void ClusterClient::NameAsMapped(const v1::GetMapResponse& map,
 }
 
 std::vector<kv::ServerLine> ClusterClient::FirstServers() {
-  if (!dns_) return file_.servers;
-  std::optional<kv::ClusterFile> listed = kv::LookUpServers(*dns_);
+  std::optional<kv::ClusterFile> listed = source_.Read();
   const std::lock_guard lock(mutex_);
-  reached_as_.clear();  // the servers may have new addresses
+  // The servers may have new addresses.
+  if (source_.is_dns() ||
+      (listed && !std::ranges::equal(listed->servers, file_.servers, {},
+                                     &kv::ServerLine::address,
+                                     &kv::ServerLine::address))) {
+    reached_as_.clear();
+  }
   if (!listed) return file_.servers;
   return std::move(listed->servers);
 }
@@ -487,7 +548,7 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
       for (const size_t i : indexes) answers.servers[i] = std::move(*next++);
     }
   }
-  answers.tie = HoldVote(answers.servers);
+  answers.tie = HoldVote(answers.servers, maps);
   KeepOwnCluster(maps, &answers);
   if (!answers.map.has_value()) {
     // All servers of the cluster file may have been replaced meanwhile.
@@ -503,7 +564,7 @@ ClusterAnswers ClusterClient::Ask(absl::Duration each,
   }
   if (!answers.map.has_value()) return answers;
   NameAsMapped(*answers.map, &answers.servers);
-  if (dns_) DropStaleRecords(*answers.map, &answers.servers);
+  if (source_.is_dns()) DropStaleRecords(*answers.map, &answers.servers);
 
   std::set<std::string> asked;
   for (const ServerAnswer& answer : answers.servers) {

@@ -25,7 +25,7 @@
 #include "absl/time/time.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/cluster_identity.h"
-#include "kv/cluster/dns_name.h"
+#include "kv/cluster/server_source.h"
 #include "kv/request/request.h"
 #include "kv739/v1/admin.pb.h"
 #include "kv739/v1/cluster.pb.h"
@@ -158,9 +158,9 @@ class ClusterClient {
   // Adopts this cluster, and keeps Ask() from adopting another.
   void SetCluster(const kv::ClusterIdentity& cluster);
 
-  // Makes each Ask() look up the servers instead of using those of the file.
-  // Call it before any other function.
-  void UseDns(std::optional<kv::DnsName> name) { dns_ = std::move(name); }
+  // Makes each Ask() read the list of servers again. Call it before any other
+  // function.
+  void UseSource(kv::ServerSource source) { source_ = std::move(source); }
 
   // Makes Ask() try again, for up to kPerChange, if all servers or several of a
   // large cluster were too slow: this host may be busy. Call it before any
@@ -181,6 +181,9 @@ class ClusterClient {
   void Attempt(const std::vector<Rpc*>& calls, const CallOptions& options);
   // Forgets failed connections. Returns the calls that can be retried.
   std::vector<Rpc*> HandleConnectionFailures(const std::vector<Rpc*>& calls);
+  // Looks for a way around the dead address of a name at which calls have timed
+  // out. Returns those that can be retried.
+  std::vector<Rpc*> HandleSilentAddresses(const std::vector<Rpc*>& calls);
   // `redirect`: null if `response` confirms the change, else the next server.
   absl::Status SendChange(const std::vector<std::string>& servers,
                           const Message& request, Message* response,
@@ -197,7 +200,8 @@ class ClusterClient {
   void AskServers(absl::Duration each, const v1::GetStatusRequest& question,
                   std::vector<ServerAnswer>* servers, Maps* maps);
   // Returns why there is no winner, if servers have answered.
-  std::string HoldVote(const std::vector<ServerAnswer>& listed);
+  std::string HoldVote(const std::vector<ServerAnswer>& listed,
+                       const Maps& maps);
   // Takes the adopted cluster's map, and marks the strangers.
   void KeepOwnCluster(const Maps& maps, ClusterAnswers* answers);
 
@@ -205,7 +209,7 @@ class ClusterClient {
   std::vector<kv::ServerLine> FirstServers();
 
   const kv::ClusterFile file_;
-  std::optional<kv::DnsName> dns_;
+  kv::ServerSource source_;
   bool retries_slow_servers_ = false;
   const std::shared_ptr<GrpcSecurity> security_;
   std::mutex mutex_;

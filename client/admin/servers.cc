@@ -47,9 +47,13 @@ Servers::Servers(Client* client, int timeout_ms)
 }
 
 bool Servers::Refresh() {
+  const auto retry = [this] {
+    return admin::SteadyNow() < deadline_ && client_->ReadListAgain() &&
+           Refresh();
+  };
   std::vector<v1::GetMapResponse> maps;
   const auto calls =
-      Broadcast(this, MapSources(map_, client_->file_map()),
+      Broadcast(this, MapSources(map_, client_->ListedMap()),
                 v1::GetMapRequest(), &maps, /*any_cluster=*/true);
   kv::ClusterVote vote;
   std::vector<kv::ClusterIdentity> clusters;
@@ -66,7 +70,7 @@ bool Servers::Refresh() {
   if (!client_->Cluster()) {
     // After a tie, no server may accept a call.
     if (!vote.empty()) cluster_.SetCluster({});
-    return false;
+    return retry();
   }
   for (size_t i = 0; i < calls.size(); ++i) {
     if (std::unique_ptr<kv::ClusterMap> map = ReadMap(maps[i])) {
@@ -76,7 +80,7 @@ bool Servers::Refresh() {
   map_ = client_->KnownMap();
   const kv::ClusterIdentity adopted = *client_->Cluster();
   cluster_.SetCluster(adopted);
-  return std::ranges::count(clusters, adopted) > 0;
+  return std::ranges::count(clusters, adopted) > 0 || retry();
 }
 
 bool Servers::RejectsClient(std::string* message) {

@@ -44,7 +44,8 @@ int OpenClient(const char* config, const Client::Options& options,
   own.key_namespace = scope.key_namespace;
   own.zone =
       scope.zone.empty() ? kv::ReadVariable(getenv, "KV739_ZONE") : scope.zone;
-  own.dns = kv::DnsName::OfUrl(*name);
+  own.source = kv::ServerSource(*name);
+  own.follows_promotions = true;
   *client = Client::Make(kv::InitialClusterMap(*cluster), own);
   return KV739_OK;
 }

@@ -153,7 +153,8 @@ class StandbyRun {
       restore.floor = running_->floor;
       restore.next_slot = running_->next_slot;
     }
-    RestoreTarget target(&cluster_, facts_, restore, change);
+    RestoreTarget target(&cluster_, facts_, restore,
+                         change.WithPrimary(source.chain().head.generation));
     absl::Status status =
         WriteStandbyStep(&cluster_, &source, &target, options);
     facts_ = target.facts();

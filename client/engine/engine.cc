@@ -50,7 +50,9 @@ Engine::Engine(kv::ClusterMap map, const Options& options)
     : options_(options),
       router_(std::move(map), options.seed),
       random_(options.seed),
-      reader_turn_(options.seed) {}
+      reader_turn_(options.seed) {
+  if (options.follows_promotions) router_.FollowPromotions();
+}
 
 int Engine::Submit(OperationPtr operation, Instant now) {
   now_ = now;
@@ -531,6 +533,7 @@ void Engine::FinishAtDeadline(const OperationPtr& operation) {
 void Engine::Tick(Instant now) {
   now_ = now;
   TickVote();
+  if (router_.AwaitsPromotion()) SeekPromoted();
   for (const OperationPtr& operation : timers_.Advance(now)) {
     if (operation->phase != Phase::kDone) OnTimer(operation);
   }

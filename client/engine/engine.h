@@ -37,9 +37,9 @@
 // slow (docs/internals/overload.md).
 //
 // Requests go only to servers of the cluster that the engine has adopted
-// (engine_identity.cc). When that cluster is created again, the engine takes
-// its map and drops the sessions. The new cluster knows none of them, so writes
-// in doubt end with KV739_E_UNKNOWN.
+// (engine_identity.cc). When that cluster is created again or its standby takes
+// over, the engine takes the new map and drops the sessions. The new cluster
+// knows none of them, so writes in doubt end with KV739_E_UNKNOWN.
 //
 // A get with `at_least` is a session read. The engine raises that number to
 // what its ReadToken says, asks any replica, and after a rejection the leader.
@@ -117,6 +117,7 @@ struct Effects {
   std::vector<std::shared_ptr<Operation>> done;  // call Finished()
   std::vector<NodeIndex> send;                   // has something to TakeBatch
   std::vector<NodeIndex> disconnect;             // before `send`
+  std::vector<NodeIndex> reconnect;    // when its answers have arrived
   std::vector<NodeIndex> connect;      // its hello or OnBroken() is awaited
   std::optional<NodeIndex> fetch_map;  // Cluster.GetMap there
   std::vector<LogLine> log;            // for whoever wants them
@@ -138,6 +139,7 @@ class Engine {
     // The name of the namespace that all keys are in (key_scope.h), or "".
     std::string key_namespace = {};
     uint64_t view = 0;  // the token of the view that all reads use
+    bool follows_promotions = false;  // see Router::FollowPromotions()
   };
   Engine(kv::ClusterMap map, const Options& options);
 
@@ -192,7 +194,13 @@ class Engine {
       router_.health(node) = {};
   }
   // As Router::SetFileMap().
-  void SetFileMap(kv::ClusterMap map) { router_.SetFileMap(std::move(map)); }
+  void SetFileMap(kv::ClusterMap map);
+  // Whether the owner should read the file or look up the name again, because
+  // operations wait for a cluster that does not respond or is demoted.
+  bool NeedsNewList() const {
+    return pending_ > 0 &&
+           (map_fetcher_.doubted() || router_.AwaitsPromotion());
+  }
   // Lets time pass. To be called at NextDue(), or sooner, while HasTimers().
   void Tick(Instant now);
   bool HasTimers() const;
@@ -320,6 +328,7 @@ class Engine {
   void AskForHellos(raft::GroupId group);
   void CountVote(NodeIndex answered);
   void TickVote();
+  void SeekPromoted();
   // A map is fetched only afterwards, from a server that has responded.
   bool AwaitsHellos() const {
     return IsVoting() && !awaited_.empty() && now_ < VoteEnd();
@@ -434,7 +443,8 @@ class Engine {
   Instant vote_began_ = 0;  // with the first question, then the first hello
   Instant vote_time_ = std::min(options_.connect_timeout, kFirstTryTimeout);
   Instant vote_step_at_ = kNever;
-  size_t panel_ = 0;  // hellos to wait for at a time
+  Instant seek_at_ = 0;  // the next SeekPromoted()
+  size_t panel_ = 0;     // hellos to wait for at a time
   bool tied_ = false;
   absl::flat_hash_set<NodeIndex> asked_;    // for a hello
   absl::flat_hash_set<NodeIndex> awaited_;  // of those, without an outcome

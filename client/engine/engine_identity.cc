@@ -21,6 +21,8 @@ namespace {
 // Hellos that a new client waits for at first.
 constexpr size_t kPanel = 5;
 constexpr int kVoteSteps = 10;
+// Between two searches for the successor of a demoted cluster.
+constexpr Instant kSeekPause = 1000 * kMillisecond;
 
 }  // namespace
 
@@ -79,6 +81,10 @@ void Engine::TurnAwayIfStranger(NodeIndex node) {
     Log(KV739_LOG_WARNING, absl::StrCat(router_.AddressOf(node), ": ", why));
   }
   PollIfOtherCluster(*QueueOf(node).cluster);
+  if (router_.AwaitsPromotion()) {
+    map_fetcher_.AskFirst({node});
+    map_fetcher_.Want();
+  }
   FailAttempts(node, why);
 }
 
@@ -170,6 +176,24 @@ void Engine::PollIfOtherCluster(const kv::ClusterIdentity& cluster) {
   map_fetcher_.PollAll();
 }
 
+void Engine::SetFileMap(kv::ClusterMap map) {
+  std::vector<NodeIndex> added = router_.SetFileMap(std::move(map));
+  if (added.empty()) return;
+  map_fetcher_.AskFirst(std::move(added));
+  map_fetcher_.Want();
+}
+
+// A listed name may lead to the promoted cluster by now. Only a new connection
+// shows that, because the demoted servers keep running.
+void Engine::SeekPromoted() {
+  if (pending_ == 0 || now_ < seek_at_) return;
+  seek_at_ = now_ + kSeekPause;
+  std::vector<NodeIndex> listed = router_.Listed();
+  std::ranges::shuffle(listed, random_);
+  listed.resize(std::min(listed.size(), kPanel));
+  effects_.reconnect = std::move(listed);
+}
+
 void Engine::LearnMap(kv::ClusterMap map, absl::string_view from) {
   TakeMap(std::move(map), router_.Find(from), /*by_link=*/false);
 }
@@ -179,6 +203,8 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from,
   const std::optional<kv::ClusterIdentity> before = router_.cluster();
   const kv::ClusterIdentity theirs = kv::IdentityOf(map);
   const bool continues = before && theirs.MayContinue(*before);
+  const bool is_promoted =
+      before && map.restore.standby.PromotedFrom() == before->generation;
   bool is_new = false;
   if (options_.inside_server && theirs != before) {
     // Only its own server tells it which cluster it belongs to.
@@ -201,8 +227,10 @@ bool Engine::TakeMap(kv::ClusterMap map, std::optional<NodeIndex> from,
     }
   } else if (before) {
     Log(KV739_LOG_WARNING,
-        "the cluster was recreated or recovered: earlier data may be gone, and "
-        "unacknowledged writes have an unknown outcome");
+        absl::StrCat(is_promoted ? "the cluster's standby has taken over"
+                                 : "the cluster was recreated or recovered",
+                     ": earlier data may be gone, and unacknowledged writes "
+                     "have an unknown outcome"));
     KV739_PROBE(client_follows_a_new_generation);
     DropSessions();
   }

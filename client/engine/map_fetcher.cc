@@ -65,6 +65,11 @@ std::optional<NodeIndex> MapFetcher::Start(Instant now) {
 }
 
 NodeIndex MapFetcher::NextInTurn(Instant now) {
+  if (!first_.empty()) {
+    const NodeIndex listed = first_.back();
+    first_.pop_back();
+    return listed;
+  }
   // Many servers of the file may be gone, so one that has responded is best.
   for (size_t n = router_.sources().size(); !router_.epoch() && n > 0; --n) {
     const NodeIndex at = router_.NextForMap();
@@ -92,6 +97,7 @@ std::optional<NodeIndex> MapFetcher::End(bool got_map, bool awaited,
 }
 
 void MapFetcher::Plan(bool got_map, bool newer, Instant now) {
+  if (newer) first_.clear();
   if (got_map && router_.Undecided()) {
     wanted_ = true;
     next_fetch_ = now + 1;  // The next server is asked at the next tick.

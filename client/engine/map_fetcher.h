@@ -7,6 +7,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "client/engine/routing.h"
 
@@ -30,6 +32,8 @@ class MapFetcher {
   void Doubt(Instant now);
   // Asks every server once, because most must agree on another cluster.
   void PollAll();
+  // These servers were just listed, so they are asked before the others.
+  void AskFirst(std::vector<NodeIndex> nodes) { first_ = std::move(nodes); }
   // Ends that poll. Epochs of a `replaced` cluster are no longer awaited.
   void OnClusterChanged(bool replaced) {
     polls_ = 0;
@@ -37,6 +41,8 @@ class MapFetcher {
   }
 
   bool wanted() const { return wanted_; }
+  // No server has returned a map since Doubt().
+  bool doubted() const { return doubted_; }
   // Returns when Start() may next return a server, or kNever.
   Instant NextDue() const;
   // Returns the server to ask now, if a fetch is due.
@@ -61,6 +67,7 @@ class MapFetcher {
   uint64_t wanted_epoch_ = 0;
   size_t polls_ = 0;  // fetches that are left of PollAll()
   std::optional<NodeIndex> reporter_;
+  std::vector<NodeIndex> first_;     // until a newer map is known
   std::optional<NodeIndex> server_;  // of the last or the postponed fetch
   Instant next_fetch_ = 0;
   Instant next_doubt_ = 0;

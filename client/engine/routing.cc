@@ -31,17 +31,37 @@ Router::Router(kv::ClusterMap file_map, uint64_t seed)
   TakeMap();
 }
 
-void Router::SetFileMap(kv::ClusterMap file_map) {
-  if (file_map.cluster_id == file_map_.cluster_id) return;
+std::vector<NodeIndex> Router::SetFileMap(kv::ClusterMap file_map) {
+  if (file_map.cluster_id == file_map_.cluster_id) return {};
   file_map_ = std::move(file_map);
+  relisted_ = true;
   if (!learned_) map_ = file_map_;
   said_.clear();
+  const std::vector<NodeIndex> before = sources_;
+  ForgetNames();
+  TakeMap();
+  std::vector<NodeIndex> added = sources_;
+  std::erase_if(added, [&](NodeIndex node) {
+    return std::ranges::contains(before, node);
+  });
+  return added;
+}
+
+void Router::ForgetNames() {
   renamed_.clear();
   index_.clear();
   for (NodeIndex node = 0; node < addresses_.size(); ++node) {
     index_.emplace(AddressOf(node), node);
   }
-  TakeMap();
+}
+
+std::vector<NodeIndex> Router::Listed() const {
+  std::vector<NodeIndex> nodes;
+  for (const kv::NodeInfo& listed : file_map_.nodes) {
+    if (const auto node = Find(listed.address.ToString()))
+      nodes.push_back(*node);
+  }
+  return nodes;
 }
 
 bool Router::NamesMostOfTheFile(const kv::ClusterMap& map) const {
@@ -59,19 +79,30 @@ bool Router::HasLeft(uint64_t generation) const {
                    generation) != left_generations_.end();
 }
 
+size_t Router::Reports(const kv::ClusterIdentity& cluster) const {
+  return static_cast<size_t>(std::ranges::count_if(
+      said_, [&](const auto& said) { return said.second.cluster == cluster; }));
+}
+
+// A promotion is committed, so one server's word is enough. But it may be a
+// drill, so this cluster must be demoted or gone. A primary that was lost still
+// reports its own old promotion when it returns.
+bool Router::TakesOver(const kv::ClusterMap& map) const {
+  const kv::Standby& standby = map.restore.standby;
+  return follows_promotions_ && cluster_ && cluster_->generation != 0 &&
+         standby.PromotedFrom() == cluster_->generation &&
+         lost_primary_ != std::pair(map.generation, standby.term) &&
+         (AwaitsPromotion() || (Reports(*cluster_) == 0 && AllWereAsked()));
+}
+
 // Another cluster replaces this one when more than half of its servers report
 // it: one alone may be left over from an earlier cluster. Only a later
 // generation of the same id is known to be meant for the same clients, so any
 // other cluster must also wait until no server reports this one. Only a
 // recovery overrules the listed servers, which the user has chosen.
 bool Router::Replaces(const kv::ClusterMap& map) const {
-  const auto reports = [this](const kv::ClusterIdentity& cluster) {
-    return static_cast<size_t>(std::ranges::count_if(
-        said_,
-        [&](const auto& said) { return said.second.cluster == cluster; }));
-  };
-  const size_t with = reports(kv::IdentityOf(map));
-  const size_t ours = reports(*cluster_);
+  const size_t with = Reports(kv::IdentityOf(map));
+  const size_t ours = Reports(*cluster_);
   const bool successor = map.cluster_id == cluster_->id && map.generation != 0;
   // After a recovery, only the survivors can be asked.
   const bool recovered =
@@ -83,6 +114,15 @@ bool Router::Replaces(const kv::ClusterMap& map) const {
       }));
   if (!successor) {
     if (ours > 0 || !AllWereAsked()) return false;
+    // A changed list may lead anywhere, also while this cluster is only cut
+    // off.
+    const bool is_elsewhere =
+        relisted_ &&
+        (!learned_ ||
+         std::ranges::none_of(map.nodes, [this](const kv::NodeInfo& node) {
+           return map_.FindNode(node.address) != nullptr;
+         }));
+    if (is_elsewhere) return false;
     servers = std::max(servers, kv::kMinClusterServers);  // one is no majority
   }
   int listed_for = 0;  // less those against, or not asked yet
@@ -100,6 +140,7 @@ bool Router::Replaces(const kv::ClusterMap& map) const {
 
 bool Router::Believes(const kv::ClusterMap& map) const {
   const kv::ClusterIdentity theirs = kv::IdentityOf(map);
+  if (TakesOver(map)) return true;
   if (HasLeft(theirs.generation)) return false;
   if (cluster_ && theirs != *cluster_) return Replaces(map);
   if (map.cluster_id == map_.cluster_id && map.epoch > epoch()) return true;
@@ -152,7 +193,12 @@ bool Router::Replace(kv::ClusterMap map) {
     if (left_generations_.size() == kMaxLeftGenerations) {
       left_generations_.erase(left_generations_.begin());
     }
+    std::erase(left_generations_, map.generation);
     left_generations_.push_back(cluster_->generation);
+    const kv::Standby& standby = map_.restore.standby;
+    lost_primary_ = {standby.promoted ? cluster_->generation : 0, standby.term};
+    if (map.restore.standby.PromotedFrom() == cluster_->generation)
+      ForgetNames();
     past_cutover_.clear();
   }
   cluster_ = kv::IdentityOf(map);

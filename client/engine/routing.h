@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -59,12 +60,22 @@ class Router {
   // older one when no server gives it any more and more than half give the
   // other. For a cluster that was recreated or recovered, see Replaces().
   bool Update(kv::ClusterMap map, std::optional<NodeIndex> from = {});
-  // The same without any condition. A generation that the map replaces is never
-  // taken by Update() again.
+  // The same without any condition. Update() takes the generation that the map
+  // replaces again only after another promotion.
   bool Replace(kv::ClusterMap map);
-  // DNS now lists these servers, which replace those of the file. If they are
-  // different, the effects of Named() end: the servers may have moved.
-  void SetFileMap(kv::ClusterMap file_map);
+  // The file or DNS now lists these servers. If they are different, the effects
+  // of Named() end: the servers may have moved. Returns the new sources().
+  std::vector<NodeIndex> SetFileMap(kv::ClusterMap file_map);
+  const kv::ClusterMap& file_map() const { return file_map_; }
+  // The nodes of that map.
+  std::vector<NodeIndex> Listed() const;
+  // Lets Update() take the map of a standby that was promoted from this
+  // cluster.
+  void FollowPromotions() { follows_promotions_ = true; }
+  // It does so, and this cluster is demoted.
+  bool AwaitsPromotion() const {
+    return follows_promotions_ && map_.restore.standby.demoted;
+  }
   // Whether a later generation has replaced this one here.
   bool HasLeft(uint64_t generation) const;
   // `node` was asked for the map and gave none.
@@ -157,6 +168,10 @@ class Router {
   void TakeMap();
   bool Believes(const kv::ClusterMap& map) const;
   bool Replaces(const kv::ClusterMap& map) const;
+  bool TakesOver(const kv::ClusterMap& map) const;
+  // How many servers have reported this cluster when they were last asked.
+  size_t Reports(const kv::ClusterIdentity& cluster) const;
+  void ForgetNames();
   bool AllWereAsked() const;
   const kv::SlotMove* MoveOf(kv::Slot slot) const;
   bool NamesMostOfTheFile(const kv::ClusterMap& map) const;
@@ -167,7 +182,12 @@ class Router {
   kv::ClusterMap file_map_;
   kv::ClusterMap map_;
   std::optional<kv::ClusterIdentity> cluster_;
-  bool learned_ = false;  // map_ or its like came from a server
+  bool learned_ = false;   // map_ or its like came from a server
+  bool relisted_ = false;  // file_map_ has changed
+  bool follows_promotions_ = false;
+  // The generation and the standby term of the cluster that was left last, if
+  // it still reported its own promotion.
+  std::pair<uint64_t, uint64_t> lost_primary_;
   // What servers said when they were last asked, since map_ was taken.
   struct Said {
     kv::ClusterIdentity cluster;  // id 0: nothing

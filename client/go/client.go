@@ -22,9 +22,12 @@ type Client struct {
 	servers  *servers
 	prefix   string // of the namespace
 	cluster  atomic.Pointer[clusterMap]
-	fetching gate // held to replace cluster
+	fetching gate   // held to replace cluster
+	left     string // promotionOf the last cluster that it has left; guarded by fetching
 	life     context.Context
 	end      context.CancelCauseFunc
+
+	demotionChecked atomic.Pointer[time.Time]
 }
 
 // Open connects to a cluster, and returns when it has the cluster map.
@@ -52,6 +55,8 @@ func Open(ctx context.Context, target string, options ...grpc.DialOption) (*Clie
 		return nil, err
 	}
 	c := &Client{fetching: newGate()}
+	opened := time.Now()
+	c.demotionChecked.Store(&opened)
 	if c.servers, err = newServers(config, options); err != nil {
 		return nil, err
 	}

@@ -66,19 +66,54 @@ func (c *Client) refresh(ctx context.Context, outdated *clusterMap) {
 	}
 }
 
-// checkGeneration starts a vote if a server has another generation of this cluster.
-func (c *Client) checkGeneration(ctx context.Context, reported string) {
-	id := c.cluster.Load().ClusterId
-	if !strings.HasPrefix(reported, fmt.Sprintf("%016x-", id)) || !c.fetching.enter(ctx) {
+// checkStranger considers the cluster that the server at the address has reported.
+// It follows another generation of its own cluster, or its promoted standby.
+func (c *Client) checkStranger(ctx context.Context, address, reported string) {
+	if reported == "" || !c.fetching.enter(ctx) {
 		return
 	}
 	defer c.fetching.leave()
-	if reported == c.cluster.Load().identity {
+	own := c.cluster.Load()
+	if reported == own.identity {
 		return
 	}
-	if winner, err := c.vote(ctx); err == nil && winner.ClusterId == id {
-		c.adopt(winner)
+	if promoted := c.findPromoted(ctx, address); promoted != nil {
+		c.left = promotionOf(own.GetMapResponse)
+		c.adopt(promoted)
+	} else if strings.HasPrefix(reported, fmt.Sprintf("%016x-", own.ClusterId)) {
+		if winner, err := c.vote(ctx); err == nil && winner.ClusterId == own.ClusterId {
+			c.adopt(winner)
+		}
 	}
+}
+
+func promotionOf(m *pb.GetMapResponse) string {
+	return fmt.Sprint(identityOf(m), m.Promotion.GetFromGeneration(), m.Promotion.GetTerm())
+}
+
+// findPromoted returns the server's map if its cluster has taken over from this
+// client's. A promotion may be a drill, so no listed server may still serve the
+// old cluster. A primary that was lost reports its old promotion when it returns.
+func (c *Client) findPromoted(ctx context.Context, address string) *pb.GetMapResponse {
+	own, theirs := c.cluster.Load(), c.ask(ctx, address)
+	if theirs.err != nil || theirs.cluster.Promotion == nil ||
+		theirs.cluster.Promotion.FromGeneration != own.Generation || promotionOf(theirs.cluster) == c.left {
+		return nil
+	}
+	addresses := c.servers.inOrder()
+	ballots := make(chan ballot, len(addresses))
+	for _, address := range addresses {
+		go func() { ballots <- c.ask(ctx, address) }()
+	}
+	for range addresses {
+		if b := <-ballots; b.err == nil && identityOf(b.cluster) == own.identity && !b.cluster.Closed.GetDemoted() {
+			return nil
+		}
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return theirs.cluster
 }
 
 // ballot is one server's part of a vote.

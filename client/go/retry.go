@@ -73,7 +73,7 @@ func (c *Client) resend(ctx context.Context, r rpc) *setback {
 // failOver leaves the server of l, and pauses after each round of servers.
 func (c *Client) failOver(ctx context.Context, l *link, s *setback, pace *backoff) {
 	c.servers.turnFrom(l)
-	c.checkGeneration(ctx, s.cluster)
+	c.checkStranger(ctx, l.address, s.cluster)
 	if pace.failures++; pace.failures%len(c.servers.inOrder()) == 0 {
 		pace.pause(ctx)
 	}

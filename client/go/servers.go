@@ -44,6 +44,7 @@ func newServers(c *config, extra []grpc.DialOption) (*servers, error) {
 	const largestResponse = 64 << 20
 	options := slices.Concat(security, []grpc.DialOption{
 		grpc.WithNoProxy(),
+		grpc.WithContextDialer(dialAny),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(largestResponse)),
 	}, extra, []grpc.DialOption{
 		// A retry that gRPC hides could make an applied write look rejected.

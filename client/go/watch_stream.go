@@ -13,6 +13,7 @@ import (
 const (
 	progressInterval = time.Second
 	longestSilence   = 3 * progressInterval
+	demotionInterval = 5 * time.Second
 )
 
 // resumption is where the next stream of a watch starts.
@@ -45,6 +46,7 @@ func (w *Watch) follow(request *pb.WatchRequest) {
 
 // stream reads from one server until that fails.
 func (w *Watch) stream(l *link, at *resumption) *setback {
+	identity := w.client.cluster.Load().identity
 	ctx, cancel := context.WithCancel(w.client.nameCluster(w.life))
 	defer cancel()
 	watchdog := time.AfterFunc(attemptTimeout, cancel)
@@ -81,8 +83,23 @@ func (w *Watch) stream(l *link, at *resumption) *setback {
 		case <-w.life.Done():
 			return &setback{err: &Error{kind: ErrClosed}}
 		}
+		if len(response.Events) == 0 && (w.client.cluster.Load().identity != identity || w.client.isDemoted(ctx, l)) {
+			return &setback{err: failure(ErrUnavailable, "the cluster of %s no longer serves this client", l.address)}
+		}
 		watchdog.Reset(longestSilence)
 	}
+}
+
+// isDemoted asks the server, but only once in demotionInterval for all watches.
+// A demoted cluster keeps their streams open.
+func (c *Client) isDemoted(ctx context.Context, l *link) bool {
+	last, now := c.demotionChecked.Load(), time.Now()
+	if now.Sub(*last) < demotionInterval || !c.demotionChecked.CompareAndSwap(last, &now) {
+		return false
+	}
+	var fetched pb.GetMapResponse
+	failed := l.attempt(ctx, rpc{method: methodGetMap, request: &pb.GetMapRequest{}, response: &fetched})
+	return failed == nil && fetched.Closed.GetDemoted()
 }
 
 func (r *resumption) advance(cursor string) {

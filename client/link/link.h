@@ -60,6 +60,8 @@ class Link {
   virtual void CloseIfUnused() {}
   // The same at once. The owner is told only if requests were in flight.
   virtual void Disconnect() {}
+  // Gets a new hello. An open connection first waits a moment for its answers.
+  virtual void Reconnect() {}
   // Ends the connection; none is opened any more.
   virtual void Stop() = 0;
   virtual bool IsOpen() { return false; }

@@ -2,7 +2,6 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
@@ -16,6 +15,7 @@
 #include "client/link/wire.h"
 #include "client/runtime/now.h"
 #include "kv/cluster/cluster_file.h"
+#include "kv/net/dialer.h"
 #include "kv/net/frame.h"
 #include "kv/net/frame_writer.h"
 #include "kv739/v1/kv.pb.h"
@@ -55,18 +55,6 @@ void SetOptions(int fd) {
   Set(fd, IPPROTO_TCP, TCP_KEEPIDLE, kAskAfterSeconds);
   Set(fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
   Set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-}
-
-bool IsConnecting(int fd) {
-  pollfd waiting = {fd, POLLOUT, 0};
-  return poll(&waiting, 1, 0) == 0;
-}
-
-int ErrorOf(int fd) {
-  int error = 0;
-  socklen_t size = sizeof error;
-  (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size);
-  return error;
 }
 
 std::string Opening(const std::string& token,
@@ -115,6 +103,7 @@ struct ServerLink::Connection : SendGate {
   bool taking = false;        // one thread takes what has come
   bool keeps = false;  // `writer` has a rest that the socket did not take
   int timeouts = 0;    // of its TLS handshake
+  int watched = -1;    // the dialer's descriptor, and then the stream's
   uint64_t tls_generation = 0;  // of the TlsContext at the handshake; 0: no TLS
   // Set by Close().
   State closed_in = kResolving;
@@ -123,8 +112,8 @@ struct ServerLink::Connection : SendGate {
 
   // Of the thread that connects, then only read.
   ServerHealth health;  // when the attempt began
-  std::vector<SocketAddress> addresses;
-  size_t next = 0;
+  Dialer dialer;
+  std::string peer;  // the IP address that has accepted it
   Stream stream;
 
   // Of the thread that takes.
@@ -294,11 +283,11 @@ void ServerLink::CheckDeadline(Connection* connection, Instant now) {
                        (timeouts > 0 ? timeouts : connection->health.backoff()),
                    " ms");
   if (state == kConnecting) {
-    TryNext(connection,
-            absl::StrCat("no connection within ", kConnectTimeoutMs, " ms"));
+    Close(connection,
+          absl::StrCat("no connection within ", kConnectTimeoutMs, " ms"));
   } else if (state >= kOpen) {
     Close(connection,
-          state == kOpen ? kEnded : "reconnecting with the reloaded TLS files");
+          state == kOpen ? kEnded : "the connection is being replaced");
   } else if (timeouts == 0) {
     Close(connection, silence, LinkFailure::kSilent);
   } else if (timeouts < kMaxHandshakeTimeouts) {
@@ -359,47 +348,46 @@ void ServerLink::Connect(const ConnectionPtr& connection) {
   resolver_->Resolve(
       address_,
       [this, connection](absl::StatusOr<AddressResolver::Addresses> addresses) {
-        std::string why(addresses.status().message());
-        if (addresses.ok()) connection->addresses = *std::move(addresses);
-        TryNext(connection.get(), std::move(why));
+        if (!addresses.ok()) {
+          return Close(connection.get(), addresses.status().message());
+        }
+        Dial(connection.get(), *std::move(addresses));
       });
 }
 
-// `why` explains the failure if no address is left.
-void ServerLink::TryNext(Connection* connection, std::string why) {
-  Stream before;
-  {
-    const std::lock_guard lock(mutex_);
-    if (connection->state == kClosed) return;
-    std::swap(before, connection->stream);
-  }
-  if (before) loop_->Unwatch(before.fd());
-  while (connection->next < connection->addresses.size()) {
-    Socket socket = StartConnecting(connection->addresses[connection->next++]);
-    if (!socket) {
-      why = strerror(errno);
-      continue;
-    }
-    SetOptions(socket.fd());
-    const int fd = socket.fd();
-    {
-      const std::lock_guard lock(mutex_);
-      if (!connection->Enter(kConnecting, Now() + kConnectTimeout)) return;
-      connection->stream = Stream(std::move(socket));
-    }
-    return loop_->Watch(fd, EPOLLIN | EPOLLOUT, this);
-  }
-  Close(connection, why);
+void ServerLink::Dial(Connection* connection,
+                      AddressResolver::Addresses addresses) {
+  std::unique_lock lock(mutex_);
+  const std::string avoided = std::exchange(avoided_, "");
+  lock.unlock();
+  Dialer dialer(address_, std::move(addresses), avoided);
+  if (!dialer.pending()) return Close(connection, strerror(dialer.error()));
+  lock.lock();
+  if (!connection->Enter(kConnecting, Now() + kConnectTimeout)) return;
+  connection->dialer = std::move(dialer);
+  connection->watched = connection->dialer.fd();
+  loop_->Watch(connection->watched, EPOLLIN | EPOLLOUT, this);
 }
 
 void ServerLink::OnConnected(Connection* connection) {
-  const int fd = connection->stream.fd();
-  if (IsConnecting(fd)) return;
-  const int error = ErrorOf(fd);
-  if (error != 0) return TryNext(connection, strerror(error));
+  if (!connection->dialer.Poll()) return;
+  {
+    const std::lock_guard lock(mutex_);
+    if (connection->state == kClosed) return;
+    loop_->Unwatch(std::exchange(connection->watched, -1));
+  }
+  Socket socket = connection->dialer.Finish();
+  if (!socket) return Close(connection, strerror(connection->dialer.error()));
+  SetOptions(socket.fd());
+  std::string peer = PeerAddress(socket.fd());
   bool with_tls = false;
   {
     const std::lock_guard lock(mutex_);
+    if (connection->state == kClosed) return;
+    connection->peer = std::move(peer);
+    connection->watched = socket.fd();
+    connection->stream = Stream(std::move(socket));
+    loop_->Watch(connection->watched, EPOLLIN, this);
     with_tls = with_tls_;
     if (with_tls) connection->tls_generation = security_->tls->generation();
     connection->Enter(with_tls ? kSecuring : kGreeting,
@@ -635,7 +623,9 @@ void ServerLink::Close(Connection* connection, absl::string_view why,
                           : state >= kOpen       ? LinkFailure::kLost
                                                  : failure;
     connection->why = std::string(why);
-    fd = connection->stream.fd();
+    fd = connection->watched;
+    if (connection->failure == LinkFailure::kSilent)
+      avoided_ = connection->peer;
     connection_.reset();  // The caller holds another pointer.
   }
   if (fd < 0) return;
@@ -699,8 +689,17 @@ void ServerLink::CloseQuietly(bool only_if_unused) {
     connection = connection_;
     connection->Enter(kDraining, kNever);
     connection->spare = true;
+    if (!only_if_unused) avoided_ = connection->peer;
   }
   Close(connection.get(), kEnded);
+}
+
+void ServerLink::Reconnect() {
+  ConnectAhead();
+  const std::lock_guard lock(mutex_);
+  if (connection_ == nullptr || connection_->state != kOpen) return;
+  avoided_ = connection_->peer;
+  connection_->Enter(kDraining, Now() + kDrainTimeout);
 }
 
 void ServerLink::Stop() {

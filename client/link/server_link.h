@@ -54,6 +54,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   void AskMap(Instant now) override;
   void CloseIfUnused() override { CloseQuietly(/*only_if_unused=*/true); }
   void Disconnect() override { CloseQuietly(/*only_if_unused=*/false); }
+  void Reconnect() override;
   void Stop() override;
   bool IsOpen() override;
 
@@ -83,7 +84,7 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   // Returns the connection unless it is closed.
   ConnectionPtr Current() ABSL_LOCKS_EXCLUDED(mutex_);
   void Connect(const ConnectionPtr& connection);
-  void TryNext(Connection* connection, std::string why);
+  void Dial(Connection* connection, AddressResolver::Addresses addresses);
   void OnConnected(Connection* connection);
   // Does the next step of the TLS handshake, and greets after the last.
   void Secure(Connection* connection);
@@ -126,6 +127,8 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   // Where TLS is preferred: how it is tried next.
   bool with_tls_ ABSL_GUARDED_BY(mutex_);
+  // The IP address of a connection that was useless. It is tried last, once.
+  std::string avoided_ ABSL_GUARDED_BY(mutex_);
   bool asks_map_ ABSL_GUARDED_BY(mutex_) = false;    // in the next message
   Instant map_by_ ABSL_GUARDED_BY(mutex_) = kNever;  // when the map is due
 };

@@ -87,6 +87,10 @@ std::unique_ptr<kv::ClusterMap> ReadMap(const v1::GetMapResponse& message) {
   }
   map->feature_level = message.feature_level();
   map->namespaces = NamespacesOf(message);
+  map->restore.standby = {.term = message.promotion().term(),
+                          .promoted = message.has_promotion(),
+                          .demoted = message.closed().demoted(),
+                          .primary = message.promotion().from_generation()};
   map->balancing = message.balancing() == v1::PAUSED ? kv::Balancing::kPaused
                    : message.balancing() == v1::HELD ? kv::Balancing::kHeld
                                                      : kv::Balancing::kOn;

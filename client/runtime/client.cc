@@ -51,6 +51,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
   chosen.zone = options.zone;
   chosen.key_namespace = options.key_namespace;
   chosen.view = options.view;
+  chosen.follows_promotions = options.follows_promotions;
   chosen.inside_server = options.local_link != nullptr;
   if (options.connect_timeout_ms >= 0) {
     chosen.connect_timeout = options.connect_timeout_ms * kMillisecond;
@@ -332,6 +333,7 @@ void Client::TellThoseThatWait(Effects* effects) {
 void Client::Perform(Effects effects) {
   while (true) {
     for (NodeIndex node : effects.disconnect) LinkTo(node)->Disconnect();
+    for (NodeIndex node : effects.reconnect) LinkTo(node)->Reconnect();
     for (NodeIndex node : effects.send) LinkTo(node)->Pump();
     for (NodeIndex node : effects.connect) LinkTo(node)->ConnectAhead();
     if (effects.fetch_map) LinkTo(*effects.fetch_map)->AskMap(Now());
@@ -453,7 +455,8 @@ void Client::Tick() {
   {
     const std::lock_guard lock(mutex_);
     ticked_ = Now();
-    if (auto found = dns_.Poll(ticked_)) engine_.SetFileMap(*std::move(found));
+    if (engine_.NeedsNewList()) list_.Request();
+    if (auto found = list_.Poll(ticked_)) engine_.SetFileMap(*std::move(found));
     engine_.Tick(Now());
     FireTimers(ticked_);
     effects = TakeEffects();
@@ -631,9 +634,9 @@ void Client::OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
 
 void Client::OnFailure(NodeIndex node, LinkFailure failure,
                        const std::string& why) {
-  if (options_.dns && failure != LinkFailure::kRejected) {
+  if (failure != LinkFailure::kRejected) {
     const std::lock_guard lock(mutex_);
-    dns_.Request();
+    list_.Request();
   }
   TellEngine(
       [&](Engine& engine) { engine.OnBroken(node, why, Now(), failure); });
@@ -654,6 +657,20 @@ void Client::OnHandshake(NodeIndex node) {
 kv::ClusterMap Client::KnownMap() {
   const std::lock_guard lock(mutex_);
   return engine_.router().map();
+}
+
+kv::ClusterMap Client::ListedMap() {
+  const std::lock_guard lock(mutex_);
+  return engine_.router().file_map();
+}
+
+bool Client::ReadListAgain() {
+  auto listed = options_.source.Read().transform(kv::InitialClusterMap);
+  if (!listed || listed->cluster_id == ListedMap().cluster_id) return false;
+  const std::lock_guard lock(mutex_);
+  engine_.SetFileMap(*std::move(listed));
+  WakeIfAsleep();
+  return true;
 }
 
 void Client::LearnMap(kv::ClusterMap map, const std::string& from) {
@@ -690,7 +707,7 @@ void Client::OnMap(std::unique_ptr<kv::ClusterMap> map,
                    const std::string& name) {
   if (map == nullptr) {
     const std::lock_guard lock(mutex_);
-    dns_.Request();
+    list_.Request();
   }
   TellEngine(
       [&](Engine& engine) { engine.OnMap(std::move(map), Now(), name); });

@@ -38,7 +38,7 @@
 #include "client/engine/engine.h"
 #include "client/engine/open_calls.h"
 #include "client/engine/operation.h"
-#include "client/link/dns_refresh.h"
+#include "client/link/list_refresh.h"
 #include "client/link/server_link.h"
 #include "client/link/socket_loop.h"
 #include "client/runtime/fork.h"
@@ -90,8 +90,8 @@ class Client final : public Runtime, private Link::Owner {
     std::string key_namespace;  // the same
     uint64_t view = 0;          // the same
     ServerLink::Security security;
-    // The source of the servers, if that is DNS.
-    std::optional<kv::DnsName> dns;
+    kv::ServerSource source;  // is read again when the cluster does not serve
+    bool follows_promotions = false;  // as in Engine::Options
     // For a client inside a server: makes the link to that server, and returns
     // null for other addresses. It must not call the client.
     std::function<std::unique_ptr<Link>(NodeIndex, const std::string& address,
@@ -160,6 +160,10 @@ class Client final : public Runtime, private Link::Owner {
 
   // The newest map that is known here.
   kv::ClusterMap KnownMap();
+  // The map that the file or the DNS name implied when it was last read.
+  kv::ClusterMap ListedMap();
+  // Reads that list again, which may block. Returns whether it has changed.
+  bool ReadListAgain();
   // `from`: the address of the server that gave it.
   void LearnMap(kv::ClusterMap map, const std::string& from);
   // None until it has adopted one.
@@ -270,7 +274,7 @@ class Client final : public Runtime, private Link::Owner {
   // std::mutex: Debian's abseil is not built for the thread sanitizer.
   std::mutex mutex_;
   Engine engine_ ABSL_GUARDED_BY(mutex_);
-  DnsRefresh dns_ ABSL_GUARDED_BY(mutex_){options_.dns};
+  ListRefresh list_ ABSL_GUARDED_BY(mutex_){options_.source};
   std::vector<std::unique_ptr<Link>> links_ ABSL_GUARDED_BY(mutex_);
   // Operations that ended on a thread that is not the library's.
   std::vector<std::shared_ptr<Operation>> late_ ABSL_GUARDED_BY(mutex_);

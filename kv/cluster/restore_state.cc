@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "raft/planted.h"
 
@@ -80,6 +81,17 @@ absl::Status ReplaceNamespaces(const ChangeStandby& change, Namespaces* all) {
 }
 
 }  // namespace
+
+ChangeStandby ChangeStandby::WithPrimary(uint64_t generation) const {
+  ChangeStandby change = *this;
+  change.delay = absl::StrCat(generation);
+  return change;
+}
+
+uint64_t ChangeStandby::primary() const {
+  uint64_t generation = 0;
+  return absl::SimpleAtoi(delay, &generation) ? generation : 0;
+}
 
 absl::Status ApplyStandbyChange(const ChangeStandby& change,
                                 RestoreState* state, Namespaces* namespaces) {

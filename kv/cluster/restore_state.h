@@ -52,9 +52,16 @@ struct Standby {
   std::string delay;              // why it is late (kv/request/backup_status.h)
   bool promoted = false;  // set when a promotion begins, and kept afterwards
   bool demoted = false;   // all keys are closed, but complete
+  // The generation of the cluster whose backup it follows or has followed; 0
+  // below feature level 15. Only the map stores it, apart from Fields().
+  uint64_t primary = 0;
 
   bool follows() const { return !target.empty(); }
   bool complete() const { return follows() && target == reached; }
+  // The generation whose clients it serves now, or 0.
+  uint64_t PromotedFrom() const {
+    return promoted && !follows() && !demoted ? primary : 0;
+  }
   void ClearReached() {
     reached.clear();
     number = unix_ms = 0;
@@ -125,6 +132,10 @@ struct ChangeStandby {
   uint64_t unix_ms = 0;
   std::vector<NamespaceSettings> namespaces = {};
   std::string delay = {};
+
+  // kBegin names Standby::primary in `delay`, where older servers ignore it.
+  ChangeStandby WithPrimary(uint64_t generation) const;
+  uint64_t primary() const;
 
   static auto Fields(auto& self) {
     return std::tie(self.step, self.term, self.restore, self.target, self.all,

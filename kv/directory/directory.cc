@@ -96,7 +96,12 @@ class Applier {
     return ApplyRestoreChange(change, &map_.restore);
   }
   absl::Status operator()(const ChangeStandby& change) {
-    return ApplyStandbyChange(change, &map_.restore, &map_.namespaces);
+    absl::Status status =
+        ApplyStandbyChange(change, &map_.restore, &map_.namespaces);
+    if (change.step == ChangeStandby::Step::kBegin && map_.stores_files()) {
+      map_.restore.standby.primary = change.primary();
+    }
+    return status;
   }
   absl::Status operator()(const ChangeRecovery& change) {
     return ApplyRecoveryChange(change, &map_);

@@ -144,7 +144,8 @@ auto MapBody(uint8_t format, auto& map) {
       If(format >= kStandbyMapFormat, map.restore.standby),
       If(format >= kFilesMapFormat, map.has_unseen_servers,
          std::move(resp_ports), AtMost(map.keep_spares, kMaxKeptSpares),
-         List(map.revocations, kOneField, kMaxRevocations)),
+         List(map.revocations, kOneField, kMaxRevocations),
+         map.restore.standby.primary),
       If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
@@ -173,7 +174,7 @@ uint32_t LevelToRead(const ClusterMap& map) {
 
 uint8_t FormatOf(const ClusterMap& map) {
   if (map.has_unseen_servers || map.keep_spares > 0 ||
-      !map.revocations.empty() ||
+      !map.revocations.empty() || map.restore.standby.primary != 0 ||
       std::ranges::any_of(map.nodes, &NodeInfo::resp_port)) {
     return kFilesMapFormat;
   }

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/net/dialer.h"
 #include "kv/net/frame.h"
 #include "kv/net/stream.h"
 #include "kv739/v1/kv.pb.h"
@@ -31,22 +32,20 @@ class HelloProbe : public Poller::Watcher,
     const std::shared_ptr<HelloProbe> self = shared_from_this();
     poller_->Cancel(&timer_);
     if (stream_) poller_->Unwatch(watch_, stream_.fd());
+    if (dialer_.pending()) poller_->Unwatch(watch_, dialer_.fd());
     stream_ = Stream();
-    while (!outcome.ok() && next_ < target_.addresses.size()) {
-      stream_ = Stream(StartConnecting(target_.addresses[next_++]));
-      if (!stream_) {
-        outcome = absl::UnavailableError(std::strerror(errno));
-        continue;
-      }
-      step_ = Step::kConnecting;
-      parser_ = FrameParser(kMaxFirstPayload);
-      watch_ = poller_->Watch(stream_.fd(), EPOLLOUT, self);
-      return Limit(kProbeConnectTimeout, "no connection");
-    }
-    done_(std::move(outcome));
+    dialer_ = Dialer();
+    if (outcome.ok() || left_.empty()) return done_(std::move(outcome));
+    dialer_ = Dialer(target_.name, std::exchange(left_, {}));
+    if (!dialer_.pending()) return done_(DialFailure());
+    step_ = Step::kConnecting;
+    parser_ = FrameParser(kMaxFirstPayload);
+    watch_ = poller_->Watch(dialer_.fd(), EPOLLIN | EPOLLOUT, self);
+    Limit(kProbeConnectTimeout, "no connection");
   }
 
   void OnReady(uint32_t /*events*/) override {
+    const std::shared_ptr<HelloProbe> self = shared_from_this();
     if (const std::optional<absl::Status> outcome = Advance())
       Continue(*outcome);
   }
@@ -63,6 +62,10 @@ class HelloProbe : public Poller::Watcher,
     });
   }
 
+  absl::Status DialFailure() const {
+    return absl::UnavailableError(std::strerror(dialer_.error()));
+  }
+
   // A new socket has room for these few bytes.
   bool Say(absl::string_view bytes) {
     const iovec part = {const_cast<char*>(bytes.data()), bytes.size()};
@@ -72,6 +75,12 @@ class HelloProbe : public Poller::Watcher,
   // None while the attempt continues.
   std::optional<absl::Status> Advance() {
     if (step_ == Step::kConnecting) {
+      if (!dialer_.Poll()) return std::nullopt;
+      poller_->Unwatch(watch_, dialer_.fd());
+      stream_ = Stream(dialer_.Finish());
+      left_ = dialer_.others();
+      if (!stream_) return DialFailure();
+      watch_ = poller_->Watch(stream_.fd(), EPOLLIN, shared_from_this());
       Limit(kProbeHelloTimeout, "no hello");
       step_ = Step::kSecuring;
       if (target_.tls != nullptr) {
@@ -124,7 +133,8 @@ class HelloProbe : public Poller::Watcher,
   Poller* const poller_;
   const ProbeTarget target_;
   Transport::ProbeDone done_;
-  size_t next_ = 0;  // of the addresses
+  std::vector<SocketAddress> left_ = target_.addresses;  // to try
+  Dialer dialer_;
   Step step_ = Step::kConnecting;
   Stream stream_;
   FrameParser parser_{kMaxFirstPayload};

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "kv/net/socket.h"
@@ -16,11 +17,12 @@
 namespace kv739::server {
 
 struct ProbeTarget {
-  std::vector<SocketAddress> addresses;  // tried in this order
-  std::shared_ptr<TlsContext> tls;       // null: plaintext
+  std::vector<SocketAddress> addresses;
+  std::shared_ptr<TlsContext> tls;  // null: plaintext
   uint64_t cluster_id = 0;
   raft::NodeId node;
-  uint64_t process = 0;  // 0: any
+  uint64_t process = 0;   // 0: any
+  std::string name = {};  // that has the addresses
 };
 
 // In the poller's thread. `done` gets OK if one address leads to the target,

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/types.h"
+#include "kv/net/dialer.h"
 #include "server/base/identity_file.h"
 #include "server/log/logging.h"
 #include "server/net/congestion.h"
@@ -114,14 +115,15 @@ class TcpTransport::Connector : public Poller::Watcher,
   }
   // The attempt under way has come to something.
   void OnReady(uint32_t) override {
-    if (!stream_.has_tls()) {
-      int error = 0;
-      socklen_t size = sizeof error;
-      getsockopt(stream_.fd(), SOL_SOCKET, SO_ERROR, &error, &size);
-      if (error != 0) {
-        TryNext();
-        return;
-      }
+    if (dialer_.pending()) {
+      if (!dialer_.Poll()) return;
+      transport_->poller_->Unwatch(watch_, dialer_.fd());
+      stream_ = Stream(dialer_.Finish());
+      addresses_ = dialer_.others();
+      if (!stream_) return TryNext();
+      SetTcpOptions(stream_.fd());
+      watch_ = transport_->poller_->Watch(stream_.fd(), EPOLLOUT,
+                                          shared_from_this());
       timeouts_.Connected(MonotonicTime() - attempt_began_);
       if (MustWaitForHandshakes()) {
         CloseSocket();
@@ -201,23 +203,19 @@ class TcpTransport::Connector : public Poller::Watcher,
     if (idle_) return;
     addresses_.clear();
     if (found.ok()) addresses_ = *found;
-    next_ = 0;
     TryNext();
   }
   void TryNext() {
     const bool costly = stream_ && stream_.has_tls();
     CloseSocket();
-    while (next_ < addresses_.size()) {
-      stream_ = Stream(StartConnecting(addresses_[next_++]));
-      if (!stream_) continue;
-      SetTcpOptions(stream_.fd());
-      attempt_began_ = MonotonicTime();
-      LimitAttempt(timeouts_.Next());
-      watch_ = transport_->poller_->Watch(stream_.fd(), EPOLLOUT,
-                                          shared_from_this());
-      return;
-    }
-    Retry(costly);
+    const size_t count = addresses_.size();
+    dialer_ = Dialer(peer_.address, std::exchange(addresses_, {}));
+    if (!dialer_.pending()) return Retry(costly);
+    attempt_began_ = MonotonicTime();
+    LimitAttempt(timeouts_.Next() +
+                 absl::FromChrono(Dialer::kAttemptDelay) * (count - 1));
+    watch_ = transport_->poller_->Watch(dialer_.fd(), EPOLLIN | EPOLLOUT,
+                                        shared_from_this());
   }
   void LimitAttempt(absl::Duration timeout) {
     transport_->poller_->Cancel(&timer_);
@@ -233,6 +231,8 @@ class TcpTransport::Connector : public Poller::Watcher,
     });
   }
   void CloseSocket() {
+    if (dialer_.pending()) transport_->poller_->Unwatch(watch_, dialer_.fd());
+    dialer_ = Dialer();
     if (!stream_) return;
     transport_->poller_->Unwatch(watch_, stream_.fd());
     if (stream_.has_tls()) --transport_->handshakes_;
@@ -266,9 +266,9 @@ class TcpTransport::Connector : public Poller::Watcher,
 
   TcpTransport* const transport_;
   const Peer peer_;
-  AddressResolver::Addresses addresses_;
-  size_t next_ = 0;  // of the addresses
-  Stream stream_;    // on the way
+  AddressResolver::Addresses addresses_;  // that are left to try
+  Dialer dialer_;
+  Stream stream_;  // on the way
   bool with_tls_;
   bool is_pausing_ = false;
   Poller::WatchId watch_ = 0;
@@ -636,7 +636,8 @@ void TcpTransport::FindTarget(const PeerLink& link, bool with_tls,
                               absl::AnyInvocable<void(ProbeTarget)> done) {
   ProbeTarget target{.tls = with_tls ? options_.access->tls() : nullptr,
                      .cluster_id = options_.cluster_id,
-                     .node = link.id()};
+                     .node = link.id(),
+                     .name = link.address()};
   resolver_.Resolve(
       link.address(),
       [poller = poller_, target = std::move(target), done = std::move(done)](

@@ -216,6 +216,12 @@ void EncodeMap(const kv::ClusterMap& map, v1::GetMapResponse* out,
   }
   out->set_feature_level(map.feature_level);
   out->set_generation(map.generation);
+  const kv::Standby& standby = map.restore.standby;
+  if (standby.demoted) out->mutable_closed()->set_demoted(true);
+  if (standby.PromotedFrom() != 0) {
+    out->mutable_promotion()->set_from_generation(standby.PromotedFrom());
+    out->mutable_promotion()->set_term(standby.term);
+  }
   out->set_leader_zone(map.leader_zone);
   out->set_hash_tags(map.slot_function == kv::SlotFunction::kTag);
   out->set_balancing(static_cast<v1::Balancing>(map.balancing));

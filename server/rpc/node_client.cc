@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "kv/net/dialer.h"
 #include "proto/grpc_channel.h"
 #include "raft/v1/raft.grpc.pb.h"
 #include "server/rpc/grpc_status.h"
@@ -26,16 +27,20 @@ absl::Status AskNode(const std::string& address, absl::Duration timeout,
                      const Request& request, Response* response) {
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(kMaxAnswerBytes);
-  wire::Raft::Stub stub(OpenChannel(address,
-                                    security == nullptr
-                                        ? grpc::InsecureChannelCredentials()
-                                        : security->For(address),
-                                    arguments));
+  const auto channel =
+      OpenChannel(address,
+                  security == nullptr ? grpc::InsecureChannelCredentials()
+                                      : security->For(address),
+                  arguments);
+  wire::Raft::Stub stub(channel);
   grpc::ClientContext context;
   context.set_deadline(absl::ToChronoTime(absl::Now() + timeout));
   absl::Status status =
       FromGrpcStatus((stub.*method)(&context, request, response));
   if (status.ok()) return status;
+  if (channel->GetState(false) == GRPC_CHANNEL_CONNECTING) {
+    FindDetours({address});  // for the next attempt
+  }
   if (absl::IsUnavailable(status) && security != nullptr) {
     security->Failed(address);
   }

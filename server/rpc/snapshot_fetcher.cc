@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/net/dialer.h"
 #include "kv/snapshot/snapshot_chunk.h"
 #include "proto/grpc_channel.h"
 #include "raft/v1/raft.grpc.pb.h"
@@ -41,6 +42,7 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
                    Millis(Fetcher::kKeepaliveTimeout));
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   arguments.SetMaxReceiveMessageSize(kMaxPartBytes);
+  if (DetourTo(address).empty()) FindDetours({address});
   return OpenChannel(address, security->For(address), arguments);
 }
 

@@ -103,7 +103,7 @@ absl::StatusOr<ClusterClient*> Context::Cluster() {
       *std::move(file),
       std::make_shared<GrpcSecurity>(*std::move(tls), security_.prefers(),
                                      security_.token));
-  cluster_->UseDns(kv::DnsName::OfUrl(config_));
+  cluster_->UseSource(kv::ServerSource(config_));
   if (options.timeout_ms <= 0) cluster_->RetrySlowServers();
   return cluster_.get();
 }

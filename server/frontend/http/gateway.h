@@ -49,7 +49,7 @@ class Gateway {
 
   // Before Start() of `server`.
   void AddRoutes(http::Server* server) const;
-  // The same for only /livez and /readyz.
+  // The same for only /livez, /readyz and /primaryz.
   void AddProbes(http::Server* server) const;
   // Ends the admin requests that wait, and rejects later ones.
   void Stop();

@@ -17,6 +17,14 @@ std::vector<std::string> WhyNotAlive(const server::Condition& condition) {
   return reasons;
 }
 
+std::string WhyNotPrimary(const kv::RestoreState& state) {
+  if (state.standby.follows()) return "the cluster is a standby";
+  if (state.standby.demoted) return "the cluster is demoted";
+  const bool restores_all = state.running && state.running->prefix.empty() &&
+                            state.running->slots.empty();
+  return state.awaited || restores_all ? "the cluster is not restored yet" : "";
+}
+
 http::Response HealthAnswer(const std::vector<std::string>& reasons) {
   if (!reasons.empty()) {
     return http::Error(503, "not_healthy", absl::StrJoin(reasons, "; "),

@@ -660,6 +660,13 @@ std::vector<Route> PublicRoutes(Services* s,
       GiveReadiness(s->parts.health, alive, std::move(reply));
     }
   };
+  const auto primary = [s, ready](const RouteRequest& request,
+                                  http::Reply reply) {
+    const std::string why =
+        WhyNotPrimary(s->parts.health.server().map->restore);
+    if (why.empty()) return ready(request, std::move(reply));
+    reply(HealthAnswer({why}));
+  };
   const auto describe = [s](const RouteRequest&, http::Reply reply) {
     static const auto* const text =
         new std::string(OpenApiText(ApiRoutes(s, {})));
@@ -689,6 +696,13 @@ std::vector<Route> PublicRoutes(Services* s,
        .summary = "Check that this server is ready for requests",
        .query = Query::kIgnored,
        .responses = {{200, "The server is ready", "Text"}, failed}},
+      {.method = "GET",
+       .path = "/primaryz",
+       .access = Access::kProbe,
+       .handler = primary,
+       .summary = "Check that this server is ready and its cluster serves keys",
+       .query = Query::kIgnored,
+       .responses = {{200, "The server serves keys", "Text"}, failed}},
       {.method = "GET",
        .path = "/openapi.json",
        .access = Access::kAnybody,

@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/admin/steady_time.h"
+#include "kv/net/dialer.h"
 #include "kv/text/text.h"
 
 namespace kv739::command::transfer::redis {
@@ -76,13 +77,18 @@ absl::Status TlsFailure(const SSL* ssl, int error) {
 absl::Status Channel::Connect(const Endpoint& endpoint) {
   const auto addresses = ResolveHostPort(endpoint.address.ToString());
   if (!addresses.ok()) return addresses.status();
-  absl::Status status = absl::UnavailableError("the host has no address");
-  for (const SocketAddress& address : *addresses) {
-    SetTimeout(endpoint.connect_timeout);
-    status = ConnectTo(address);
-    if (status.ok()) return endpoint.tls ? StartTls(endpoint) : status;
+  SetTimeout(endpoint.connect_timeout);
+  Dialer dialer(endpoint.address.ToString(), *addresses);
+  socket_ = dialer.Wait(absl::ToChronoMilliseconds(timeout_));
+  if (!socket_) {
+    return dialer.error() == ETIMEDOUT
+               ? absl::UnavailableError("no response within " +
+                                        absl::FormatDuration(timeout_))
+               : SocketError("cannot connect", dialer.error());
   }
-  return status;
+  const int on = 1;
+  (void)setsockopt(socket_.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+  return endpoint.tls ? StartTls(endpoint) : absl::OkStatus();
 }
 
 void Channel::SetTimeout(absl::Duration timeout) {
@@ -105,20 +111,6 @@ absl::StatusOr<absl::string_view> Channel::Read() {
   });
   if (!size.ok()) return size.status();
   return absl::string_view(buffer_.data(), static_cast<size_t>(*size));
-}
-
-absl::Status Channel::ConnectTo(const SocketAddress& address) {
-  socket_.Close();
-  socket_ = StartConnecting(address);
-  if (!socket_) return SocketError("cannot connect", errno);
-  if (absl::Status status = Await(POLLOUT); !status.ok()) return status;
-  int error = 0;
-  socklen_t size = sizeof error;
-  (void)getsockopt(socket_.fd(), SOL_SOCKET, SO_ERROR, &error, &size);
-  if (error != 0) return SocketError("cannot connect", error);
-  const int on = 1;
-  (void)setsockopt(socket_.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-  return absl::OkStatus();
 }
 
 absl::Status Channel::StartTls(const Endpoint& endpoint) {

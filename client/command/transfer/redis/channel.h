@@ -31,7 +31,6 @@ class Channel {
   absl::StatusOr<absl::string_view> Read();
 
  private:
-  absl::Status ConnectTo(const SocketAddress& address);
   absl::Status StartTls(const Endpoint& endpoint);
   // Repeats a call of OpenSSL until it has its input, and returns its result.
   absl::StatusOr<int> RunTls(absl::FunctionRef<int()> call);

@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "tests/unit/client/engine/maps.h"
 
@@ -33,6 +34,72 @@ TEST(RouterTest, EverySlotHasATargetOfItsGroup) {
               members.end());
   }
   EXPECT_EQ(groups.size(), 2u);
+}
+
+class RouterPromotionTest : public testing::Test {
+ protected:
+  RouterPromotionTest() {
+    east_.generation = 1;
+    west_.generation = 2;
+    router_.FollowPromotions();
+    router_.Update(east_);
+  }
+  static kv::ClusterMap Promoted(kv::ClusterMap map, uint64_t from,
+                                 uint64_t term = 0) {
+    map.restore.standby = {.term = term, .promoted = true, .primary = from};
+    return map;
+  }
+  void Demote() {
+    kv::ClusterMap map = router_.map();
+    ++map.epoch;
+    map.restore.standby = {.demoted = true};
+    ASSERT_TRUE(router_.Update(map));
+  }
+  // The list names the servers of `map`, which all give it. No others respond.
+  bool Offer(const kv::ClusterMap& map) {
+    router_.SetFileMap(map);
+    for (const NodeIndex node : router_.sources()) router_.GaveNoMap(node);
+    for (const NodeIndex node : router_.Listed()) router_.Update(map, node);
+    return router_.cluster() == kv::IdentityOf(map);
+  }
+
+  kv::ClusterMap east_ = MapOf(3, "10.0.0.1");
+  kv::ClusterMap west_ = MapOf(3, "10.0.0.2");
+  Router router_{east_, 0};
+};
+
+TEST_F(RouterPromotionTest, AChangedListLeadsOnlyToItsOwnStandby) {
+  EXPECT_FALSE(Offer(west_));
+  EXPECT_FALSE(Offer(Promoted(west_, 7)));
+  Demote();
+  EXPECT_FALSE(Offer(Promoted(west_, 7)));
+  EXPECT_TRUE(Offer(Promoted(west_, 1)));
+}
+
+TEST_F(RouterPromotionTest, ADrillMovesNoClient) {
+  EXPECT_FALSE(router_.Update(Promoted(west_, 1)));
+  Demote();
+  EXPECT_TRUE(router_.Update(Promoted(west_, 1)));
+}
+
+TEST_F(RouterPromotionTest, ALostPrimaryNeedsANewPromotion) {
+  ASSERT_TRUE(Offer(Promoted(west_, 1)));
+  ASSERT_TRUE(Offer(Promoted(east_, 2)));
+  EXPECT_FALSE(Offer(Promoted(west_, 1)));
+  EXPECT_TRUE(Offer(Promoted(west_, 1, /*term=*/1)));
+}
+
+TEST(RouterTest, FindsItsClusterAtTheAddressesOfAChangedFile) {
+  kv::ClusterMap own = MapOf(3);
+  own.generation = 1;
+  Router router(MapOf(3), 0);
+  router.Update(own);
+  const std::vector<NodeIndex> added = router.SetFileMap(MapOf(3, "10.1.0.1"));
+  ASSERT_EQ(added.size(), 3u);
+  ++own.epoch;
+  for (kv::NodeInfo& node : own.nodes) node.address.host = "10.1.0.1";
+  EXPECT_TRUE(router.Update(own, added[0]));
+  EXPECT_THAT(added, testing::Contains(router.Target(kGroup)));
 }
 
 TEST(RouterTest, FollowsTheNamedLeader) {

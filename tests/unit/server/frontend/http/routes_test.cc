@@ -69,8 +69,8 @@ TEST_F(OpenApi, UsesEverySchemaAndNoOther) {
 TEST_F(OpenApi, SaysWhichRoutesNeedCredentials) {
   EXPECT_EQ(json_["components"]["securitySchemes"]["bearer"]["scheme"],
             "bearer");
-  const std::set<std::string> open = {"/livez", "/readyz", "/openapi.json",
-                                      "/v1/whoami"};
+  const std::set<std::string> open = {"/livez", "/readyz", "/primaryz",
+                                      "/openapi.json", "/v1/whoami"};
   for (const auto& [path, operations] : json_["paths"].items()) {
     for (const auto& operation : operations) {
       EXPECT_EQ(operation.contains("security"), open.contains(path)) << path;
