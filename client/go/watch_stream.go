@@ -78,12 +78,13 @@ func (w *Watch) stream(l *link, at *resumption) *setback {
 		}
 		// Next returns all events of a response before it takes another.
 		at.advance(response.Cursor)
+		idle := len(response.Events) == 0
 		select {
 		case w.responses <- response:
 		case <-w.life.Done():
 			return &setback{err: &Error{kind: ErrClosed}}
 		}
-		if len(response.Events) == 0 && (w.client.cluster.Load().identity != identity || w.client.isDemoted(ctx, l)) {
+		if idle && (w.client.cluster.Load().identity != identity || w.client.isDemoted(ctx, l)) {
 			return &setback{err: failure(ErrUnavailable, "the cluster of %s no longer serves this client", l.address)}
 		}
 		watchdog.Reset(longestSilence)

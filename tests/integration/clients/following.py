@@ -142,6 +142,9 @@ class Standby(Case):
         self.point_to(*east.addresses)
         clients = [self.open(config) for config in (self.list, "dns://kv.test", "kv.test:50051")]
         self.await_color(clients, "blue")
+        watch = self.cluster.spawn(["kv739", "-c", self.list, "watch", "color"])
+        wait_for("the watch", lambda: east.kv739("put", "color", "blue")
+                 and "blue" in watch.output())
 
         point = east.kv739("standby", "demote", self.url).stdout.split()[-1]
         self.await_health(east, 503)
@@ -152,6 +155,7 @@ class Standby(Case):
         self.await_health(west, 200)
         self.point_to(*west.addresses)
         self.await_color(clients, "green")
+        self.assertEqual(watch.wait(fixture.TIMEOUT_S), 7, watch.output())  # its position is gone
         for number, ask in enumerate(clients):
             ask(f"put client/{number} here")
             wait_for("its write", lambda: west.kv739(
