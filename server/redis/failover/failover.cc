@@ -173,7 +173,13 @@ std::vector<raft::NodeId> Failover::Tick(bool stopping) {
   Server& notice = servers_[parts_.self];
   // Earlier releases reject a supplement, and always choose the lowest id.
   const bool supplements = map->feature_level >= 15;
-  if (supplements) notice.more.shared = Shared().value_or(raft::NodeId());
+  // A server that returns must hear the others' choice before it makes one.
+  const bool hears_others = std::ranges::any_of(servers_, [&](const auto& one) {
+    return one.first != parts_.self && See(one.first).state > kDown;
+  });
+  notice.more.shared = supplements && hears_others
+                           ? Shared().value_or(raft::NodeId())
+                           : raft::NodeId();
   notice.seen.clear();
   for (const auto& [id, one] : view_) {
     if (map->groups[0].Concerns(id) || one.is_missed || See(id).state <= kDown)
