@@ -138,6 +138,22 @@ class StandbyStateTest : public ::testing::Test {
   ClusterMap map_;
 };
 
+TEST_F(StandbyStateTest, NamesItsPrimaryOnlyWhileItServesKeys) {
+  map_.feature_level = kOldestLevel;
+  ASSERT_TRUE(Apply(Of(Step::kBegin, 1, /*all=*/true).WithPrimary(7)));
+  EXPECT_EQ(standby().primary, 0u) << "older servers could not store it";
+  map_.feature_level = kFeatureLevel;
+  ASSERT_TRUE(Apply(Of(Step::kBegin, 2, /*all=*/true).WithPrimary(7)));
+  for (const Step step :
+       {Step::kProgress, Step::kReach, Step::kPromote, Step::kOpen}) {
+    EXPECT_EQ(standby().PromotedFrom(), 0u);
+    ASSERT_TRUE(Apply(Of(step, 2)));
+  }
+  EXPECT_EQ(standby().PromotedFrom(), 7u);
+  ASSERT_TRUE(Apply(Of(Step::kDemote, 2)));
+  EXPECT_EQ(standby().PromotedFrom(), 0u);
+}
+
 TEST_F(StandbyStateTest, OpensOnlyAtAPointAndAfterItsMark) {
   EXPECT_FALSE(Apply(Of(Step::kBegin, 1))) << "changes need a first point";
   Reach(1, /*all=*/true);
