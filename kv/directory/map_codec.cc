@@ -145,6 +145,7 @@ auto MapBody(uint8_t format, auto& map) {
       If(format >= kFilesMapFormat, map.has_unseen_servers,
          std::move(resp_ports), AtMost(map.keep_spares, kMaxKeptSpares),
          List(map.revocations, kOneField, kMaxRevocations),
+         map.restore.standby.primary,
          AtMost(map.redis_prefix, RedisPrefix::kLast)),
       If(format >= kMovesMapFormat, std::move(tokens)));
 }
@@ -174,7 +175,8 @@ uint32_t LevelToRead(const ClusterMap& map) {
 
 uint8_t FormatOf(const ClusterMap& map) {
   if (map.has_unseen_servers || map.keep_spares > 0 ||
-      !map.revocations.empty() || map.redis_prefix != RedisPrefix::kShort ||
+      !map.revocations.empty() || map.restore.standby.primary != 0 ||
+      map.redis_prefix != RedisPrefix::kShort ||
       std::ranges::any_of(map.nodes, &NodeInfo::resp_port)) {
     return kFilesMapFormat;
   }
