@@ -39,7 +39,7 @@ declare -Ar PACKAGES=(
   [image]='podman debootstrap'
   [bench]='python3 valgrind'
   # For the benchmarks beside other systems; and Valkey, from conda-forge.
-  [compare]='python3 iproute2 e2fsprogs etcd-client redis-tools'
+  [compare]='python3 python3-redis iproute2 e2fsprogs etcd-client redis-tools'
   [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
   [tidy]='clang-tidy-22'

@@ -66,3 +66,11 @@ kv739_unity(model_bench)
 kv739_warnings(model_bench)
 target_link_libraries(model_bench PRIVATE kv739_model_harness kv739_etcd_proto CLI11::CLI11
   absl::str_format)
+# The client of wide_table.py. It uses only the shared library's public calls, so that it can
+# measure another build.
+add_executable(wide_driver wide_driver/etcd_store.cc wide_driver/kv739_store.cc wide_driver/main.cc
+  wide_driver/redis_store.cc)
+kv739_unity(wide_driver)
+kv739_warnings(wide_driver)
+target_include_directories(wide_driver PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(wide_driver PRIVATE 739kv kv739_etcd_proto absl::strings Threads::Threads)
