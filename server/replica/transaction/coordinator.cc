@@ -518,7 +518,7 @@ void TransactionCoordinator::Forget(const Run& run) {
 }
 
 void TransactionCoordinator::OnInquiry(raft::NodeId from, raft::GroupId group,
-                                       const Inquiry& inquiry) {
+                                       const DecisionInquiry& inquiry) {
   if (attempts_.contains(inquiry.id) || inquiry.id.home != context_.group() ||
       inquiries_ >= context_.options().raft.max_pending_reads) {
     return;
@@ -536,7 +536,7 @@ void TransactionCoordinator::OnInquiry(raft::NodeId from, raft::GroupId group,
 // No Decide of the attempt can follow the applied state any more.
 void TransactionCoordinator::AnswerInquiry(raft::NodeId from,
                                            raft::GroupId group,
-                                           const Inquiry& inquiry) {
+                                           const DecisionInquiry& inquiry) {
   // A term that ended before the read index may have left a Decide in the log.
   if (!context_.leads() ||
       (!context_.ready() && !KV739_PLANTED(X4_answer_without_read_index))) {

@@ -32,7 +32,7 @@ class TransactionCoordinator {
   void OnHolderRequest(const Operation& request);
   void OnReply(raft::NodeId from, raft::GroupId group, PartReply reply);
   void OnInquiry(raft::NodeId from, raft::GroupId group,
-                 const Inquiry& inquiry);
+                 const DecisionInquiry& inquiry);
   // Starts the large transactions across groups that fit their window now.
   void StartLarge();
   void Tick();
@@ -97,7 +97,7 @@ class TransactionCoordinator {
   void End(const RunPointer& run, kv::Result result);
   void Forget(const Run& run);
   void AnswerInquiry(raft::NodeId from, raft::GroupId group,
-                     const Inquiry& inquiry);
+                     const DecisionInquiry& inquiry);
 
   TransactionContext& context_;
   PartReader& reader_;

@@ -251,7 +251,7 @@ void TransactionParticipant::Sweep() {
         (KV739_PLANTED(X4_intent_ends_by_time) && IsStuck(*part))) {
       Finish({part->id, index}, {});
     } else {
-      context_.mail().Ask(part->id.home, Inquiry{part->id, index});
+      context_.mail().Ask(part->id.home, DecisionInquiry{part->id, index});
     }
   }
   seen_nanos_ = std::move(seen);

@@ -55,7 +55,7 @@ constexpr auto kItemLayout = [](auto& item) {
                  r.detail); }),
     Case<kv::Finish>(2, [](auto& f) { return kv::Custom(f, kv::AppendFinish, kv::ReadFinish); }),
     Case<Finished>(3, [](auto& f) { return Seq(f.id); }),
-    Case<Inquiry>(4, [](auto& i) { return Seq(i.id, i.prepared); }),
+    Case<DecisionInquiry>(4, [](auto& i) { return Seq(i.id, i.prepared); }),
     Case<LeaderHint>(5, [](auto& h) { return kv::Fixed(h.leader); }));
   // clang-format on
 };

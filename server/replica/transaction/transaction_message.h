@@ -58,7 +58,7 @@ struct Finished {
 };
 
 // A participant asks home what became of an attempt.
-struct Inquiry {
+struct DecisionInquiry {
   kv::TransactionId id;
   raft::Index prepared;
 };
@@ -69,7 +69,7 @@ struct LeaderHint {
 
 // The position of each alternative is on the wire.
 using TransactionItem = std::variant<PartRequest, PartReply, kv::Finish,
-                                     Finished, Inquiry, LeaderHint>;
+                                     Finished, DecisionInquiry, LeaderHint>;
 
 struct TransactionMessage {
   raft::GroupId from;

@@ -172,7 +172,7 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
       return decisions_.OnFinished(group, finished->id);
     }
     auto* request = std::get_if<PartRequest>(&item);
-    const auto* inquiry = std::get_if<Inquiry>(&item);
+    const auto* inquiry = std::get_if<DecisionInquiry>(&item);
     if (!context_.leads() || inquiry != nullptr) {
       mail.Tell(from, group, LeaderHint{context_.core().leader()});
     }

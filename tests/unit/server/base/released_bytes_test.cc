@@ -191,7 +191,7 @@ void ReleasedBytes::AddTransactions() {
   for (const TransactionItem& item : std::vector<TransactionItem>{
            request, removing,
            PartReply{kId, PartReply::Status::kRetry, kIndex, 6, "d"}, finish,
-           Finished{kId}, Inquiry{kId, kIndex}, LeaderHint{kOne}}) {
+           Finished{kId}, DecisionInquiry{kId, kIndex}, LeaderHint{kOne}}) {
     const auto encode = [](const TransactionMessage& message) {
       std::string bytes = TransactionMessageHead(message.from, kOther);
       AppendTransactionItem(message.items.at(0), &bytes);
