@@ -1,6 +1,7 @@
 // Batches of lib739kv.h: many operations in one call, each with its own
 // outcome.
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -76,19 +77,36 @@ kv::BatchRun PlanBatch(size_t count, Items items) {
   return run;
 }
 
-// Starts an item, unless it is `invalid` or `skipped`. False: it has
-// its result already.
-bool SubmitItem(Client* client, const std::shared_ptr<Operation>& item,
-                std::string invalid, std::optional<kv::Result> skipped) {
-  if (!invalid.empty()) {
-    item->result = kv::Failure(kv::Code::kInvalidArgument, std::move(invalid));
-  } else if (skipped) {
-    item->result = *std::move(skipped);
-  } else {
-    return client->Submit(item) == KV739_OK;
+// The items that start together.
+class Wave {
+ public:
+  // An item that is `invalid` or `skipped` gets its result at once.
+  void Add(std::shared_ptr<Operation> item, std::string invalid,
+           std::optional<kv::Result> skipped) {
+    if (!invalid.empty()) {
+      item->result =
+          kv::Failure(kv::Code::kInvalidArgument, std::move(invalid));
+    } else if (skipped) {
+      item->result = *std::move(skipped);
+    } else {
+      item->mutable_request().of_batch = true;
+      return starting_.push_back(std::move(item));
+    }
+    ended_.push_back(std::move(item));
   }
-  return false;
-}
+  // Returns the items that have their results already.
+  std::vector<std::shared_ptr<Operation>> Submit(Client* client) && {
+    if (!starting_.empty()) {
+      std::ranges::move(client->SubmitAll(std::move(starting_)),
+                        std::back_inserter(ended_));
+    }
+    return std::move(ended_);
+  }
+
+ private:
+  std::vector<std::shared_ptr<Operation>> starting_;
+  std::vector<std::shared_ptr<Operation>> ended_;
+};
 
 // Returns why `from` is invalid, or "".
 std::string MakeItem(const kv739_request& from, kv::Request* request) {
@@ -164,7 +182,7 @@ class EndedItems {
 };
 
 struct AwaitedItem : Operation {
-  AwaitedItem(kv::Request r, std::shared_ptr<EndedItems> e, size_t i)
+  AwaitedItem(kv::Request&& r, std::shared_ptr<EndedItems> e, size_t i)
       : Operation(std::move(r)), ended(std::move(e)), index(i) {}
   void Finished() override {
     ended->outcomes[index] = ItemEnd(this);
@@ -190,16 +208,17 @@ int RunBatch(kv739_client* handle, Items items, bool complete, size_t count,
     kv::BatchRun order = PlanBatch(count, items);
     const Instant deadline = client->DeadlineIn(timeout_ms);
     while (!order.done()) {
+      Wave wave;
       while (const std::optional<size_t> i = order.Next()) {
         kv::Request request;
         std::string invalid = MakeItem(items(*i), &request);
-        const auto item =
+        auto item =
             std::make_shared<AwaitedItem>(std::move(request), ended, *i);
         item->deadline = deadline;
-        if (!SubmitItem(client.get(), item, std::move(invalid),
-                        order.Skipped(*i))) {
-          item->Finished();
-        }
+        wave.Add(std::move(item), std::move(invalid), order.Skipped(*i));
+      }
+      for (const auto& item : std::move(wave).Submit(client.get())) {
+        item->Finished();
       }
       for (const size_t i : ended->Take()) {
         ItemEnd& end = ended->outcomes[i];
@@ -234,11 +253,8 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   }
 
   void Run() {
-    // Once an item has started, only callbacks may use the order.
-    std::vector<size_t> first;
-    while (const std::optional<size_t> i = order_.Next()) first.push_back(*i);
     call_ = client_->BeginCall();
-    for (const size_t i : first) Start(i, std::nullopt);
+    StartNext();
   }
 
  private:
@@ -251,13 +267,18 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
     const size_t index;
   };
 
-  void Start(size_t i, std::optional<kv::Result> skipped) {
-    const auto item =
-        std::make_shared<Item>(std::move(requests_[i]), shared_from_this(), i);
-    item->deadline = deadline_;
-    if (!SubmitItem(client_, item, std::move(outcomes_[i].message),
-                    std::move(skipped))) {
-      client_->Deliver(item);
+  // Once an item has started, only callbacks may use the order.
+  void StartNext() {
+    Wave wave;
+    while (const std::optional<size_t> i = order_.Next()) {
+      auto item = std::make_shared<Item>(std::move(requests_[*i]),
+                                         shared_from_this(), *i);
+      item->deadline = deadline_;
+      wave.Add(std::move(item), std::move(outcomes_[*i].message),
+               order_.Skipped(*i));
+    }
+    for (auto& item : std::move(wave).Submit(client_)) {
+      client_->Deliver(std::move(item));
     }
   }
 
@@ -265,9 +286,7 @@ class AsyncBatch : public std::enable_shared_from_this<AsyncBatch> {
   void Ended(size_t i, Operation* item) {
     outcomes_[i] = ItemEnd(item);
     order_.End(i, outcomes_[i].reason);
-    while (const std::optional<size_t> next = order_.Next()) {
-      Start(*next, order_.Skipped(*next));
-    }
+    StartNext();
     if (order_.done()) CallBack();
   }
 

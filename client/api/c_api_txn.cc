@@ -2,12 +2,14 @@
 #include <chrono>
 #include <memory>
 #include <new>
+#include <optional>
 #include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "client/api/errors.h"
 #include "client/api/handle.h"
 #include "client/api/requests.h"
@@ -18,6 +20,7 @@ struct kv739_txn {
   kv739::kv::Transaction transaction;
   kv739::client::Outcome error;  // the first one
   kv739::kv::Update update;      // if it has the gets of an update
+  uint64_t holder = 0;           // if it is the commit of an update
 };
 
 namespace kv739::client {
@@ -104,11 +107,29 @@ int CheckUpdateTime(const kv739_txn& reads, Instant start, Instant deadline) {
 int PauseAfterConflict(kv739_txn* reads, Instant deadline) {
   thread_local std::minstd_rand random{std::random_device()()};
   const Instant now = Now();
-  const Instant pause = reads->update.Pause(now, deadline, random());
+  const Instant pause = reads->update.Pause(now, deadline, random(),
+                                            absl::ToUnixMillis(absl::Now()));
   if (const int code = CheckUpdateTime(*reads, now + pause, deadline)) {
     return code;
   }
   return static_cast<int>(pause / kMillisecond);
+}
+
+void GuardCommit(kv739_txn* reads, kv::Update::Expiries expiries,
+                 kv739_txn* commit) {
+  reads->update.Guard(expiries, Now(), &commit->transaction);
+  commit->holder = reads->update.holder();
+}
+
+// Nobody waits for the result, because a reservation also ends by itself.
+void GiveUpTurn(Client* client, const kv739_txn& reads) {
+  constexpr int kTimeoutMs = 250;
+  std::optional<kv::Request> release = reads.update.Release();
+  if (!release) return;
+  const auto operation = std::make_shared<SyncOperation>(*std::move(release));
+  operation->background = true;
+  operation->deadline = client->DeadlineIn(kTimeoutMs);
+  client->Submit(operation);
 }
 
 // kv739_client_transact, except that *last is set by every transaction.
@@ -140,12 +161,16 @@ int Transact(Client* client, kv739_txn* reads, kv739_compute_callback compute,
                   "depend on a key, add it to the keys to read");
     }
     **last = {};
-    if (steps == 0) return KV739_OK;
-    reads->update.Guard(kv::Update::Expiries::kAll, Now(), &txn.transaction);
+    if (steps == 0) {
+      GiveUpTurn(client, *reads);
+      return KV739_OK;
+    }
+    GuardCommit(reads, kv::Update::Expiries::kAll, &txn);
     if (const int code = send(&txn); code <= 0) return code;
     const int pause_ms = PauseAfterConflict(reads, deadline);
     if (pause_ms < 0) return pause_ms;
-    if (!client->PauseFor(std::chrono::milliseconds(pause_ms))) {
+    if (pause_ms > 0 &&
+        !client->PauseFor(std::chrono::milliseconds(pause_ms))) {
       return Report(ClientClosed());
     }
   }
@@ -161,6 +186,8 @@ int ReadRequest(const kv739_txn* from, kv::Request* request) {
     return Fail(KV739_E_INVALID, std::string(made.status().message()));
   }
   *request = *std::move(made);
+  from->update.Reserve(request);
+  kv::Update::EndTurn(from->holder, request);
   return KV739_OK;
 }
 
@@ -224,6 +251,7 @@ int kv739_client_transact(kv739_client* client, const kv739_slice* keys,
     std::unique_ptr<kv739_result> last;
     const int code = Transact(own.get(), &reads, compute, context,
                               own->DeadlineIn(timeout_ms), &last);
+    if (code != KV739_OK) GiveUpTurn(own.get(), reads);
     if (code == KV739_OK && result != nullptr) *result = last.release();
     return code;
   });
@@ -242,7 +270,7 @@ int kv739_update_read(kv739_txn* reads, const kv739_result* values) {
       const kv739_result& value = values->steps[n];
       all.push_back({gets[n].key, value.version, value.expiry});
     }
-    reads->update.SetReads(std::move(all));
+    reads->update.SetReads(std::move(all), Now());
     return KV739_OK;
   });
 }
@@ -250,8 +278,7 @@ int kv739_update_read(kv739_txn* reads, const kv739_result* values) {
 int kv739_update_guard(kv739_txn* reads, kv739_txn* txn) {
   return Guarded([&] {
     if (reads == nullptr || txn == nullptr) return NoTransaction();
-    reads->update.Guard(kv739::kv::Update::Expiries::kThoseThatFit, Now(),
-                        &txn->transaction);
+    GuardCommit(reads, kv739::kv::Update::Expiries::kThoseThatFit, txn);
     return KV739_OK;
   });
 }
@@ -260,6 +287,16 @@ int kv739_update_pause(kv739_txn* reads, int left_ms) {
   return Guarded([&] {
     if (reads == nullptr) return NoTransaction();
     return PauseAfterConflict(reads, Now() + left_ms * kMillisecond);
+  });
+}
+
+void kv739_update_cancel(kv739_client* client, const kv739_txn* reads) {
+  Guarded([&] {
+    if (reads == nullptr || reads->update.holder() == 0) return KV739_OK;
+    std::shared_ptr<Client> own;
+    if (const int code = Enter(client, 0, false, &own)) return code;
+    GiveUpTurn(own.get(), *reads);
+    return KV739_OK;
   });
 }
 

@@ -8,6 +8,7 @@
 #include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
 #include "kv/request/feed.h"
+#include "kv/request/transaction.h"
 #include "kv/request/unknown_write.h"
 #include "raft/planted.h"
 
@@ -25,6 +26,15 @@ size_t WireSize(const Operation& operation) {
   const size_t requester =
       operation.requester == nullptr ? 0 : operation.requester->size();
   return request.bytes() + scan + requester + 64;
+}
+
+// Keys and values, for the statistics.
+size_t DataBytes(const Operation& operation) {
+  if (!operation.request.IsBatch()) return operation.request.bytes();
+  size_t bytes = 0;
+  for (const auto& member : operation.members())
+    bytes += member->request.bytes();
+  return bytes;
 }
 
 // Whether the requested group is gone for good. Each generation numbers its
@@ -100,8 +110,16 @@ void Engine::Route(const OperationPtr& operation) {
   if (operation->request.InView()) [[unlikely]] {
     return RouteInView(operation);
   }
-  FindSlot(router_.map(), operation.get());
   kv::Request& request = operation->mutable_request();
+  if (request.TakesTurn() && router_.map().feature_level < request.level()) {
+    request.turn = kv::Extension::Reserve::kNo;
+    request.key = request.As<kv::Transaction>()->first_key();
+  }
+  FindSlot(router_.map(), operation.get());
+  if (request.of_batch && MayGather(*operation)) {
+    timers_.Disarm(operation.get());  // it may have waited for a map
+    return gathered_.push_back(operation);
+  }
   if (request.at_least) [[unlikely]] {
     const ReadToken::Floor floor =
         read_token_.FloorOf(operation->function, operation->slot);
@@ -370,6 +388,7 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
   operation->result = std::move(result);
   if (operation->for_engine) return;
   if (operation->is_part) return OnPartFinished(operation);
+  if (operation->request.IsBatch()) return EndBatch(operation);
   for (const OperationPtr& part : std::exchange(operation->parts, {})) {
     Finish(part, {});
   }
@@ -537,7 +556,7 @@ void Engine::Tick(Instant now) {
 }
 
 bool Engine::HasTimers() const {
-  return !timers_.empty() || map_fetcher_.wanted();
+  return !timers_.empty() || !gathered_.empty() || map_fetcher_.wanted();
 }
 
 Instant Engine::NextDue(Instant limit) const {
@@ -549,6 +568,8 @@ void Engine::Close() {
   closed_ = true;
   // Every operation has a deadline or a try under way, so all are in there.
   std::vector<OperationPtr> open = timers_.TakeAll();
+  open.insert(open.end(), gathered_.begin(), gathered_.end());
+  gathered_.clear();
   for (const OperationPtr& operation : open) {
     const bool doubt = InDoubt(*operation);
     FinishFailed(operation, doubt ? kv::Code::kUnknown : kv::Code::kClosed,
@@ -562,6 +583,7 @@ void Engine::Close() {
 }
 
 Effects Engine::TakeEffects() {
+  if (!gathered_.empty()) SendGathered();
   MaybeFetchMap();
   Effects effects = std::move(effects_);
   effects_ = {};
@@ -661,7 +683,7 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
                                  ? EndOf(*attempt.operation)
                                  : attempt.operation->deadline;
     ++attempt.operation->doubt;
-    stats_.bytes_sent += request.bytes();
+    stats_.bytes_sent += DataBytes(*attempt.operation);
     Outgoing& out = batch.emplace_back();
     out.tag = tag;
     out.operation = attempt.operation;

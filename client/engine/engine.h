@@ -44,6 +44,8 @@
 // A get with `at_least` is a session read. The engine raises that number to
 // what its ReadToken says, asks any replica, and after a rejection the leader.
 // A range becomes one request for each group (range_merge.h).
+// Operations that are `of_batch` are gathered until TakeEffects(), and then
+// become one request for each group (engine_batches.cc).
 // A read InView() goes by that view's list of slots (engine_views.cc).
 //
 // Until the first server was connected, all that are known share the time that
@@ -337,6 +339,16 @@ class Engine {
   void OnPartFinished(const OperationPtr& part);
   void EndRound(const OperationPtr& range);
 
+  // Batches (engine_batches.cc).
+  bool MayGather(const Operation& operation) const;
+  void SendGathered();
+  void BeginBatch(std::vector<OperationPtr> members);
+  // Whether the members of a rejected batch are sent alone instead.
+  bool Splits(const Operation& batch, const kv::Result& rejection) const;
+  void EndBatch(const OperationPtr& batch);
+  // False if the results are malformed.
+  bool FinishMembers(const Operation& batch);
+
   // Views (engine_views.cc).
   bool EnterView(const OperationPtr& operation);
   void RouteInView(const OperationPtr& read);
@@ -430,6 +442,7 @@ class Engine {
   // Refused by groups that do not serve their slots, and not tried again since:
   // as long as there are any, the map is fetched in a hurry.
   std::vector<OperationPtr> strays_;
+  std::vector<OperationPtr> gathered_;  // for batches
   kv::ClusterVote vote_;
   Instant vote_began_ = 0;  // with the first question, then the first hello
   Instant vote_time_ = std::min(options_.connect_timeout, kFirstTryTimeout);

@@ -182,6 +182,10 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
     }
     return;
   }
+  if (request.IsBatch()) {
+    operation->server = router_.SharedAddressOf(node);
+    return Finish(operation, std::move(answer));
+  }
   if (request.IsPaged() &&
       (answer.page == nullptr || !answer.page->HasValidNext())) {
     FinishFailed(operation, kv::Code::kInternal,
@@ -219,6 +223,9 @@ void Engine::OnRefused(const OperationPtr& operation, NodeIndex node,
   Note(operation.get(), node,
        absl::StrCat(router_.AddressOf(node), ": ", answer.message));
   operation->last_subcode = answer.subcode;
+  if (operation->request.IsBatch() && Splits(*operation, answer)) {
+    return Finish(operation, {});
+  }
   switch (answer.code) {
     case kv::Code::kNotLeader: {
       const bool named =

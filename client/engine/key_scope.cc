@@ -59,9 +59,11 @@ absl::Status PrefixPage(absl::string_view prefix, kv::Request* request) {
 absl::Status AddKeyPrefix(absl::string_view prefix, kv::Request* request) {
   if (request->IsPaged()) return PrefixPage(prefix, request);
   absl::Status status;
+  const std::string reserved = request->TakesTurn() ? request->key : "";
   kv::ChangeEachKey(request, [&](std::string* key, kv::Step* /*step*/) {
     status.Update(PrefixKey(prefix, *request, key));
   });
+  if (!reserved.empty()) request->key = absl::StrCat(prefix, reserved);
   // The longer keys count towards the size of a transaction.
   if (request->IsTransaction() && request->bytes() > kv::kMaxTransactionBytes)
     status.Update(kv::Validate(*request));

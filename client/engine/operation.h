@@ -96,6 +96,11 @@ class Operation {
   // Once it has finished: the key without the prefix of the client's namespace.
   std::string CallersKey() const { return request.key.substr(prefix_bytes); }
 
+  // Of the engine's request for a batch: the callers' operations.
+  const std::vector<std::shared_ptr<Operation>>& members() const {
+    return parts;
+  }
+
   // Never changed once it is sent, so that it may be read anywhere.
   const kv::Request& request;
   // For whom a server forwards it, in that server's encoding; or null.
@@ -126,6 +131,7 @@ class Operation {
   ReadToken::Mark mark = 0;   // of a session read
   bool needs_leader = false;  // the same, once a replica has rejected it
   // Of a range: its page so far, and the parts of this round that are open.
+  // Of a batch: its members.
   std::unique_ptr<RangeMerge> merge;
   std::vector<std::shared_ptr<Operation>> parts;
   // Of such a part. It has its range until it ends.

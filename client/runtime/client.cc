@@ -177,15 +177,36 @@ int Client::Submit(const std::shared_ptr<Operation>& operation,
                    std::unique_lock<std::mutex> lock) {
   const int code = engine_.Submit(operation, Now());
   if (code != KV739_OK) return code;
-  NoteActivity();
   if (!operation->IsWaitedFor()) operation->call = open_calls_.Begin();
-  if (held_) WakeIfAsleep();                  // the next tick ends the wait
-  if (delivering_ || held_) return KV739_OK;  // sent at the end of that
+  SendSubmitted(std::move(lock));
+  return KV739_OK;
+}
+
+std::vector<std::shared_ptr<Operation>> Client::SubmitAll(
+    std::vector<std::shared_ptr<Operation>> operations) {
+  std::vector<std::shared_ptr<Operation>> rejected;
+  std::unique_lock lock(mutex_);
+  NoteCompany();
+  const Instant now = Now();
+  for (std::shared_ptr<Operation>& operation : operations) {
+    if (engine_.Submit(operation, now) != KV739_OK) {
+      rejected.push_back(std::move(operation));
+    } else if (!operation->IsWaitedFor()) {
+      operation->call = open_calls_.Begin();
+    }
+  }
+  SendSubmitted(std::move(lock));
+  return rejected;
+}
+
+void Client::SendSubmitted(std::unique_lock<std::mutex> lock) {
+  NoteActivity();
+  if (held_) WakeIfAsleep();         // the next tick ends the wait
+  if (delivering_ || held_) return;  // sent at the end of that
   Effects effects = engine_.TakeEffects();
   WakeIfAsleep();
   lock.unlock();
   Perform(std::move(effects));
-  return KV739_OK;
 }
 
 int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,

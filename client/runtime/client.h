@@ -115,7 +115,10 @@ class Client final : public Runtime, private Link::Owner {
   Instant Time() const override;
   Instant DeadlineIn(int timeout_ms) const override;
   int Submit(const std::shared_ptr<Operation>& operation) override;
-  // The same, and waits until it has finished, but not beyond `until`.
+  // The same for many, which travel together. Returns those that it rejects.
+  std::vector<std::shared_ptr<Operation>> SubmitAll(
+      std::vector<std::shared_ptr<Operation>> operations);
+  // Submit(), and waits until it has finished, but not beyond `until`.
   int SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
                     Instant until = kNever);
   // What is submitted from now on is sent at the end of this, or with the next
@@ -204,6 +207,9 @@ class Client final : public Runtime, private Link::Owner {
   // Submit() with `mutex_`, which it lets go.
   int Submit(const std::shared_ptr<Operation>& operation,
              std::unique_lock<std::mutex> lock) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // Sends what was submitted, now or with what follows it, and lets `lock` go.
+  void SendSubmitted(std::unique_lock<std::mutex> lock)
+      ABSL_NO_THREAD_SAFETY_ANALYSIS;
   bool CallersRead() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The sockets are the reply thread's again.
   void NoteCompany() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

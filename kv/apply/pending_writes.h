@@ -56,6 +56,8 @@ class PendingWrites {
     }
     // Frees a large value that is unchanged. It must then be read again.
     void Unload();
+    // After a put, whose value is in its command: frees what it has replaced.
+    void ReleaseReplaced() { borrowed_.Release(); }
     // After Spill(), the bytes of the value may be sealed in this record, until
     // Unseal() or Read(). Otherwise null.
     const BufferRecord* sealed() const;

@@ -21,6 +21,7 @@
 #include "kv/format/mutation.h"
 #include "kv/format/records.h"
 #include "kv/format/stored_value.h"
+#include "kv/format/write_batch.h"
 #include "kv/slots/slot_page.h"
 #include "kv/transaction/most_bytes.h"
 #include "raft/planted.h"
@@ -633,6 +634,7 @@ class StateMachineImpl : public StateMachine {
   absl::Status Execute(const Command& command, PendingWrites::Item* item,
                        LogPosition entry, ApplyResult* result) {
     if (item != nullptr) return WriteKey(command, *item, result);
+    if (command.op == Op::kWriteBatch) return WriteEach(command, result);
     if (command.op == Op::kSettleBatch) {
       if (!keys_.Serves(*pending_.Name(command.key))) {
         result->code = ApplyCode::kNotOwned;
@@ -660,6 +662,43 @@ class StateMachineImpl : public StateMachine {
     absl::Status status = applier.Apply(*std::move(decide));
     if (applier.succeeded()) receipts_ = &applied_transactions_.back().receipts;
     return status;
+  }
+
+  // Leaves out the writes that must wait or go to another group, and those for
+  // whose old values there is no room. Because of the session, all replicas
+  // read the same old values.
+  absl::Status WriteEach(const Command& batch, ApplyResult* result) {
+    const std::optional<std::vector<Command>> writes = WritesOfBatch(batch);
+    if (!writes || batch.session == 0) return RefuseMalformed(result);
+    const Intents& intents = transactions_->intents();
+    size_t old_bytes = 0;
+    for (size_t n = 0; n < writes->size() && old_bytes < kBatchOldValueBytes;
+         ++n) {
+      const Command& write = (*writes)[n];
+      PendingWrites::Item& item = *pending_.Name(write.key);
+      if (!keys_.Serves(item) ||
+          (!intents.empty() && intents.Blocks({write.key, true}))) {
+        KV739_PROBE(kv_batch_leaves_out_a_write);
+        continue;
+      }
+      const bool all_read = AsksForOldValue(write) || AllReplicasRead(write);
+      if (all_read || keys_.usage().Tracks(write.key)) {
+        absl::Status status = keys_.Read(&item);
+        if (!status.ok()) return status;
+      }
+      if (!keys_.cold().keys.empty()) continue;  // it will be applied again
+      const size_t stored = all_read ? item.value().size() : 0;
+      BatchAnswer answer{n,
+                         {ActionOf(write), ExpectedVersion(write).has_value()}};
+      absl::Status status = WriteKey(write, item, &answer.result);
+      if (!status.ok()) return status;
+      if (write.op == Op::kSet && answer.result.code == ApplyCode::kOk) {
+        item.ReleaseReplaced();
+      }
+      old_bytes += std::max(stored, answer.result.old_value.size());
+      AppendBatchAnswer(answer, &result->old_value);
+    }
+    return absl::OkStatus();
   }
 
   absl::Status WriteKey(const Command& command, PendingWrites::Item& item,

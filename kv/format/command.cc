@@ -20,7 +20,7 @@ namespace {
 //   kSlots        value
 // Timed operations have weight and now after the stamp, then:
 //   kTimedStep    as kStep
-//   kTransaction, kDecide, kRestoreKeys, kSettleBatch   as a write
+//   kTransaction, kDecide, kRestoreKeys, kSettleBatch, kWriteBatch   as a write
 //   kControl, kCountKeys, kView    value
 constexpr uint8_t kFormat = 1;
 // A write as above, then: 1 if the key existed, else 0 [old value, if it did]
@@ -60,6 +60,7 @@ constexpr ShortForm kShortForms[] = {
     {Op::kDecide, Action::kDecide},
     {Op::kControl, Action::kControl},
     {Op::kSettleBatch, Action::kRedisBatch},
+    {Op::kWriteBatch, Action::kWriteBatch},
 };
 
 bool HasValue(Op op) { return TakesSession(op) && !Removes(op); }
@@ -169,6 +170,7 @@ bool DecodeCommandFields(Reader* in, Command* c) {
     case Op::kDecide:
     case Op::kRestoreKeys:
     case Op::kSettleBatch:
+    case Op::kWriteBatch:
       return DecodeWrite(in, c);
     case Op::kOpenSession:
       return true;
@@ -207,20 +209,25 @@ Command CommandOf(const Request& request, Version stamp) {
   command.floor = request.floor;
   command.key = request.key;
   command.value = request.payload();
-  for (const ShortForm& form : kShortForms) {
-    if (form.action != request.action) continue;
-    if (form.options != request.options.mask()) continue;
-    const bool blind = form.op == Op::kTransaction && Overwrites(request);
-    command.op = blind ? Op::kRestoreKeys : form.op;
-    command.expected = request.options.Get(Option::kIfVersion);
-    return command;
+  SetAction(request.action, request.options, &command);
+  KV739_KV_CHECK(!NamesAction(command.op) || request.IsWrite(),
+                 "a request without a command is proposed");
+  if (command.op == Op::kTransaction && Overwrites(request)) {
+    command.op = Op::kRestoreKeys;
   }
-  KV739_KV_CHECK(request.IsWrite(), "a request without a command is proposed");
-  command.op =
-      IsTimedStep(request.action, request.options) ? Op::kTimedStep : Op::kStep;
-  command.action = request.action;
-  command.options = request.options;
   return command;
+}
+
+void SetAction(Action action, const Options& options, Command* command) {
+  for (const ShortForm& form : kShortForms) {
+    if (form.action != action || form.options != options.mask()) continue;
+    command->op = form.op;
+    command->expected = options.Get(Option::kIfVersion);
+    return;
+  }
+  command->op = IsTimedStep(action, options) ? Op::kTimedStep : Op::kStep;
+  command->action = action;
+  command->options = options;
 }
 
 Action ActionOf(const Command& write) {

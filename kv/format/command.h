@@ -51,6 +51,9 @@ enum class Op : uint8_t {
   // From feature level 14 on. `value` opens or holds views, which are not
   // replicated state (server/replica/backup/cut_message.h).
   kView = 20,
+  // From feature level 15 on. `value` is the body of a batch of writes, which
+  // needs a session (kv/format/write_batch.h).
+  kWriteBatch = 21,
 };
 
 // What a key holds before a command.
@@ -114,6 +117,8 @@ bool Overwrites(const Request& request);
 // Of a request that is not a read; the views point into it. Uses the oldest
 // operation that can express the request.
 Command CommandOf(const Request& request, Version stamp);
+// Sets the fields of `command` that say what it does.
+void SetAction(Action action, const Options& options, Command* command);
 // The inverse, for a command that writes a key.
 Action ActionOf(const Command& write);
 // The same for a client's write or transaction; the result owns its bytes.
@@ -138,7 +143,8 @@ inline bool IsWrite(Op op) {
 inline bool IsTimed(Op op) { return op >= Op::kTimedStep; }
 inline bool TakesSession(Op op) {
   return IsWrite(op) || op == Op::kTransaction || op == Op::kDecide ||
-         op == Op::kRestoreKeys || op == Op::kSettleBatch;
+         op == Op::kRestoreKeys || op == Op::kSettleBatch ||
+         op == Op::kWriteBatch;
 }
 
 // Begins with a version byte. Decode is INVALID_ARGUMENT for anything that
@@ -196,7 +202,7 @@ struct ApplyResult {
   // The value before, or as ActionRow::returns_new_value says; the value there
   // on kCompareFailed. Of a transaction: EncodeTransactionAnswer(). Of a
   // Prepare: its PartOutcome, and `version` is the entry's index. Of
-  // kCountKeys and kView: the command's value.
+  // kCountKeys and kView: the command's value. Of kWriteBatch: BatchAnswers.
   std::string old_value;
   ValueType type = ValueType::kBytes;  // of a key's `old_value`
 };

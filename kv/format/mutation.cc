@@ -85,6 +85,8 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kGet:
     case Action::kTransaction:
     case Action::kReadTransaction:
+    case Action::kWriteBatch:
+    case Action::kReadBatch:
     case Action::kWatch:
     case Action::kControl:
     case Action::kDecide:

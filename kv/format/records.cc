@@ -262,6 +262,8 @@ uint64_t FingerprintOf(const Command& write) {
   if (write.op == Op::kTransaction || write.op == Op::kRestoreKeys) {
     return DigestOfTransaction(write.value);
   }
+  // A transaction can have the same bytes, but has another kind of answer.
+  if (write.op == Op::kWriteBatch) return ~DigestOfTransaction(write.value) | 1;
   if (write.op == Op::kDecide) return DigestInDecide(write.value);
   auto kind = static_cast<uint64_t>(write.op == Op::kSet ? Op::kPut : write.op);
   if (write.op == Op::kStep || write.op == Op::kTimedStep) {

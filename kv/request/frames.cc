@@ -19,7 +19,8 @@ constexpr uint8_t kRequesterSessionFlag = 4;
 constexpr uint8_t kNarrowFlag = 8;
 constexpr uint8_t kRestoreFlag = 16;
 constexpr uint8_t kAtLeastFlag = 32;
-constexpr uint8_t kReverseFlag = 64;
+constexpr uint8_t kReverseFlag = 64;  // of a range
+constexpr uint8_t kTurnFlag = 64;     // of a transaction
 constexpr uint8_t kExtensionFlag = 128;
 // Flags of a result.
 constexpr uint8_t kFoundFlag = 1;  // with kSequenceRefused: the session is full
@@ -60,6 +61,12 @@ bool ReadExtension(Reader* in, Request* request) {
   }
   request->extension = Extend(extension);
   return true;
+}
+
+bool ReadTurn(Reader* in, Request* request) {
+  return request->IsTransaction() &&
+         in->Enum(Extension::Reserve::kRelease, &request->turn) &&
+         request->TakesTurn() && in->Fixed64(&request->holder);
 }
 
 bool ReadAction(Reader* in, Request* request) {
@@ -213,12 +220,17 @@ void AppendRequest(const Request& request, const Attempt& attempt,
       (request.restore != 0 ? kRestoreFlag : 0) |
       (request.at_least ? kAtLeastFlag : 0) | (extended ? kExtensionFlag : 0) |
       (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
+      (request.TakesTurn() ? kTurnFlag : 0) |
       (attempt.requester_session ? kRequesterSessionFlag : 0)));
   if (request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
   if (extended) AppendFields(*request.extension, out);
   if (extended && request.IsOfPieces()) {
     AppendVarint(out, request.extension->pieces);
+  }
+  if (request.TakesTurn()) {
+    out->push_back(static_cast<char>(request.turn));
+    AppendFixed64(out, request.holder);
   }
   AppendVarint(out, attempt.tag);
   AppendVarint(out, attempt.timeout_ms);
@@ -254,7 +266,8 @@ bool ReadRequest(Reader* in, Request* request, Attempt* attempt) {
       ((flags & kAtLeastFlag) != 0 &&
        !in->Fixed64(&request->at_least.emplace())) ||
       ((flags & kExtensionFlag) != 0 && !ReadExtension(in, request)) ||
-      ((flags & kReverseFlag) != 0 && !request->IsRange()) ||
+      ((flags & kTurnFlag) != 0 && !request->IsRange() &&
+       !ReadTurn(in, request)) ||
       !in->Varint(&attempt->tag) || !ReadVarint32(in, &attempt->timeout_ms) ||
       !in->Bytes(&attempt->requester) || !ReadString(in, &request->key)) {
     return false;

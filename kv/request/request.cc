@@ -13,9 +13,11 @@
 #include "absl/strings/str_cat.h"
 #include "kv/collection/root.h"
 #include "kv/request/backup.h"
+#include "kv/request/batch.h"
 #include "kv/request/feed.h"
 #include "kv/request/hash_value.h"
 #include "kv/request/queue.h"
+#include "kv/request/request_keys.h"
 #include "kv/request/transaction.h"
 #include "kv/request/view.h"
 
@@ -61,6 +63,22 @@ absl::Status ValidateRange(const ScanRequest& range, bool extended) {
       "in reverse");
 }
 
+// The group of any key may be the home of a read, which leaves nothing there.
+bool NamesHome(const Request& request, const Transaction& transaction) {
+  return transaction.first_key() == request.key ||
+         (!request.IsWrite() && AnyStep(request, [&request](const Step& step) {
+           return step.key == request.key;
+         }));
+}
+
+bool IsValidTurn(const Request& request) {
+  using enum Extension::Reserve;
+  return request.IsTransaction() && request.extension == nullptr &&
+         (request.turn == kEnd ||
+          (!request.IsWrite() &&
+           (request.turn == kWait || request.turn == kRelease)));
+}
+
 struct Body : RequestBody {
   using Content =
       std::variant<std::monostate, Transaction, FeedRequest, BackupRequest,
@@ -103,7 +121,8 @@ const Body::Content* ContentOf(const Request& request) {
 template <typename Content>
 const Content* Request::As() const {
   // Asking for another type must not decode a transaction.
-  if (IsTransaction() != std::is_same_v<Content, Transaction>) return nullptr;
+  if ((IsTransaction() || IsBatch()) != std::is_same_v<Content, Transaction>)
+    return nullptr;
   return std::get_if<Content>(ContentOf(*this));
 }
 template const Transaction* Request::As() const;
@@ -291,11 +310,15 @@ absl::Status Validate(const Request& request, RequestLimits limits) {
     return ValidateSizes(request.key.size(), 0, limits);
   }
   if (!request.TakesBody()) return status;
+  if (request.IsBatch()) return ValidateBatch(request, limits);
+  if (request.TakesTurn() && !IsValidTurn(request)) {
+    return InvalidRequest("malformed reservation");
+  }
   if (const auto* transaction = request.As<Transaction>()) {
     const bool agrees =
         transaction->size() > 0 &&
         (limits.of_pieces ? request.IsWrite()
-                          : transaction->first_key() == request.key &&
+                          : NamesHome(request, *transaction) &&
                                 transaction->Writes() == request.IsWrite());
     return agrees ? ValidateTransaction(*transaction, limits)
                   : InvalidRequest("malformed transaction");

@@ -36,7 +36,8 @@ struct Step {
   // It takes a session.
   bool IsWrite() const {
     return row().kind == ActionRow::Kind::kWrite ||
-           action == Action::kTransaction || IsRedisBatch();
+           action == Action::kTransaction || action == Action::kWriteBatch ||
+           IsRedisBatch();
   }
   // Commands that the server of the key's leader runs. Without a value it only
   // settles an earlier attempt: the result has that attempt's answer, or is
@@ -45,12 +46,14 @@ struct Step {
   bool IsTransaction() const {
     return row().kind == ActionRow::Kind::kTransaction;
   }
+  bool IsBatch() const { return row().kind == ActionRow::Kind::kBatch; }
   bool IsScan() const { return row().kind == ActionRow::Kind::kScan; }
   bool IsRange() const { return action == Action::kRange; }
   // Its result is a page of keys.
   bool IsPaged() const { return IsScan() || IsRange(); }
   bool IsRead() const {
-    return row().kind == ActionRow::Kind::kRead || IsPaged();
+    return row().kind == ActionRow::Kind::kRead || IsPaged() ||
+           action == Action::kReadBatch;
   }
   // It is about exactly one key.
   bool HasKey() const {
@@ -63,7 +66,9 @@ struct Step {
            action == Action::kQueue || action == Action::kAwait ||
            action == Action::kView;
   }
-  bool TakesBody() const { return IsTransaction() || IsForGroup(); }
+  bool TakesBody() const {
+    return IsTransaction() || IsBatch() || IsForGroup();
+  }
   // It has none or several of ActionRow::needs_one_of.
   bool LacksChoice() const {
     return row().needs_one_of != 0 &&
@@ -107,10 +112,16 @@ struct Request : Step {
   bool to_group = false;
   // Of a write: its client tries for an hour to learn an unknown outcome.
   bool needs_outcome = false;
+  // The client may send it in one request with others (kv/request/batch.h).
+  bool of_batch = false;
+  // Of a transaction without an extension: what it does to the reservation of
+  // `holder` (kv/request/update.h). A server may ignore this.
+  Extension::Reserve turn = Extension::Reserve::kNo;
   Takes takes = Takes::kValue;
   uint32_t wait_ms = 0;  // how long a server may hold a watch request
   // Of a scan or a transaction: the restore that it is part of; 0: none.
   uint64_t restore = 0;
+  uint64_t holder = 0;  // of `turn`; see HolderOf()
   // Makes a write take effect once; session 0: none. All writes of the session
   // below `floor` have been answered.
   SessionId session = 0;
@@ -130,8 +141,10 @@ struct Request : Step {
     return extension != nullptr ? extension->kinds : KeyKinds::kShort;
   }
   Extension::Reserve reserve() const {
-    return extension != nullptr ? extension->reserve : Extension::Reserve::kNo;
+    return extension != nullptr ? extension->reserve : turn;
   }
+  bool TakesTurn() const { return turn != Extension::Reserve::kNo; }
+  uint32_t level() const { return TakesTurn() ? kBatchLevel : Step::level(); }
   bool IsOfPieces() const {
     return extension != nullptr && extension->IsOfPieces();
   }
@@ -157,6 +170,12 @@ struct Request : Step {
 };
 // No replica reaches this version, so the leader answers.
 inline constexpr Version kLeaderVersion = UINT64_MAX;
+
+// A Request::holder begins with the time, which orders it among transactions.
+inline constexpr int kRandomHolderBits = 20;
+inline uint64_t HolderOf(uint64_t unix_ms, uint64_t random) {
+  return unix_ms << kRandomHolderBits | random % (1U << kRandomHolderBits);
+}
 
 // Names a request in metrics and in the audit log: its action, and whether it
 // is the action's stale or conditional variant.

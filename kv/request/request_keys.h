@@ -29,6 +29,7 @@ void ForEachKey(const Request& request, Visit visit) {
     case ActionRow::Kind::kRange:
       return visit(request.scan->range_prefix(), row.role, kNoStep);
     case ActionRow::Kind::kTransaction:
+    case ActionRow::Kind::kBatch:
       if (const auto* transaction = request.As<Transaction>()) {
         return ForEachKeyOf(
             *transaction,

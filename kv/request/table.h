@@ -136,7 +136,12 @@ enum class Action : uint8_t {
   kAwait = 19,
   kRedisBatch = 20,
   kView = 21,
+  kWriteBatch = 22,
+  kReadBatch = 23,
 };
+
+// The feature level of batches, and of Request::turn.
+inline constexpr uint32_t kBatchLevel = 15;
 
 struct ActionRow {
   enum class Kind : uint8_t {
@@ -152,6 +157,7 @@ struct ActionRow {
     kAwait,        // the body is an AwaitedVersion; only in frames
     kRedisBatch,   // the value is for the Redis front end; only from servers
     kViewHold,     // the body is a ViewHold
+    kBatch,        // as kTransaction, but not atomic (kv/request/batch.h)
     kInternal,     // made by servers only; no front end accepts it
   };
 
@@ -286,6 +292,17 @@ constexpr ActionRow Describe(Action action) {
               .kind = ActionRow::Kind::kViewHold,
               .role = Role::kReader,
               .options = MaskOf(Option::kView)};
+    case Action::kWriteBatch:
+      return {.name = "write_batch",
+              .kind = kBatch,
+              .timed = true,
+              .level = kBatchLevel};
+    case Action::kReadBatch:
+      return {.name = "read_batch",
+              .kind = kBatch,
+              .role = Role::kReader,
+              .level = kBatchLevel,
+              .variant_name = "read_batch_stale"};
   }
   return {};
 }

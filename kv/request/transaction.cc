@@ -290,6 +290,13 @@ absl::StatusOr<Request> TransactionRequest(
   return request;
 }
 
+void AppendStep(const Step& step, std::string* out) {
+  out->push_back(static_cast<char>(step.action));
+  step.options.AppendTo(out);
+  AppendBytes(out, step.key);
+  AppendBytes(out, step.value);
+}
+
 void AppendTransaction(const Transaction& transaction, std::string* out) {
   size_t bytes = out->size();  // about, so that large values are copied once
   ForEachKeyOf(transaction,
@@ -309,12 +316,7 @@ void AppendTransaction(const Transaction& transaction, std::string* out) {
   }
   for (const std::vector<Step>& steps : transaction.branches) {
     AppendVarint(out, steps.size());
-    for (const Step& step : steps) {
-      out->push_back(static_cast<char>(step.action));
-      step.options.AppendTo(out);
-      AppendBytes(out, step.key);
-      AppendBytes(out, step.value);
-    }
+    for (const Step& step : steps) AppendStep(step, out);
   }
 }
 

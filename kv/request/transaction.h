@@ -123,6 +123,7 @@ absl::StatusOr<Request> RequestExtendedAsNeeded(const Transaction& transaction);
 
 bool HasReceipts(const Request& request);
 
+void AppendStep(const Step& step, std::string* out);
 // Receipts, if there are any, follow at the end of a request's body or a
 // Decide.
 void AppendTransaction(const Transaction& transaction, std::string* out);

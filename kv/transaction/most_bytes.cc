@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "kv/format/control.h"
+#include "kv/format/write_batch.h"
 #include "kv/slots/slots.h"
 #include "raft/planted.h"
 
@@ -74,6 +75,28 @@ uint64_t MostBytesOfControl(absl::string_view encoded,
       control);
 }
 
+// How often a write stores its key's old value again.
+uint64_t CopiesOfOldValue(const Command& write, bool answers) {
+  const bool blind = write.op == Op::kSet || write.options.Has(Option::kBlind);
+  return (answers && !blind ? 1 : 0) + (RewritesValue(ActionOf(write)) ? 2 : 0);
+}
+
+uint64_t MostBytesOfBatch(const Command& batch, const ValueSizes& stored,
+                          bool answers) {
+  constexpr uint64_t kMostCopied = 3 * (kBatchOldValueBytes + kMaxValueBytes);
+  uint64_t bytes = 0;
+  uint64_t copied = 0;
+  for (const Command& write :
+       WritesOfBatch(batch).value_or(std::vector<Command>())) {
+    bytes += OverheadOf(write.key);
+    const uint64_t copies = CopiesOfOldValue(write, answers);
+    if (copies > 0 && copied < kMostCopied) {
+      copied += copies * StoredSize(stored, write.key);
+    }
+  }
+  return bytes + std::min(copied, kMostCopied);
+}
+
 uint64_t MostBytesOfPage(absl::string_view encoded) {
   const absl::StatusOr<SlotChange> change = DecodeSlotChange(encoded);
   const auto* page = change.ok() ? std::get_if<ImportPage>(&*change) : nullptr;
@@ -98,11 +121,10 @@ uint64_t MostBytes(const Command& command, const ValueSizes& stored,
   };
   uint64_t bytes = 0;
   if (IsWrite(command.op)) {
-    const bool blind =
-        command.op == Op::kSet || command.options.Has(Option::kBlind);
-    const uint64_t copies = (answers && !blind ? 1 : 0) +
-                            (RewritesValue(ActionOf(command)) ? 2 : 0);
+    const uint64_t copies = CopiesOfOldValue(command, answers);
     if (copies > 0) bytes = copies * StoredSize(stored, command.key);
+  } else if (command.op == Op::kWriteBatch) {
+    bytes = MostBytesOfBatch(command, stored, answers);
   } else if (command.op == Op::kControl) {
     bytes = MostBytesOfControl(command.value, stored);
   } else if (command.op == Op::kSlots) {

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "kv/request/batch.h"
 #include "kv/request/request_keys.h"
 #include "server/admission/closed_keys.h"
 #include "server/admission/namespace_ttl.h"
@@ -76,6 +77,15 @@ Rejection NamespaceTtlRule(const Admission& admission, Operation& operation) {
   return RejectAsInvalid(operation, allowed.message());
 }
 
+// The last rule, because a namespace may add a time to live.
+Rejection WeighBatch(const Admission& /*admission*/, Operation& operation) {
+  if (operation.IsBatch()) [[unlikely]] {
+    operation.weight = static_cast<uint32_t>(kv::StepsOf(operation).size());
+    operation.sets_expiry = operation.As<kv::Transaction>()->SetsExpiry();
+  }
+  return std::nullopt;
+}
+
 // Asks the rules in order. As template arguments they can be inlined.
 template <auto kRule, auto... kLater>
 Rejection FirstRejection(const Admission& admission, Operation& operation) {
@@ -118,7 +128,7 @@ Rejection Admission::ApplyRules(Operation& operation) const {
                           return step.row().needs_disk_space;
                         });
   return FirstRejection<OpeningRule, FeatureLevelRule, ClosedKeysRule,
-                        NamespaceTtlRule>(*this, operation);
+                        NamespaceTtlRule, WeighBatch>(*this, operation);
 }
 
 }  // namespace kv739::server

@@ -47,8 +47,9 @@ absl::Status CheckRole(const Principal& principal, Role role,
 absl::Status CheckRoles(const Principal& principal, const kv::Request& request,
                         bool by_front_end) {
   if (IsAdminRequest(request)) return CheckRole(principal, Role::kAdmin, "");
-  if (!by_front_end && (request.only_removes() || kv::HasReceipts(request) ||
-                        request.reserve() != kv::Extension::Reserve::kNo)) {
+  if (!by_front_end && request.extension != nullptr &&
+      (request.only_removes() || kv::HasReceipts(request) ||
+       request.reserve() != kv::Extension::Reserve::kNo)) {
     return CheckRole(principal, Role::kNode, "");
   }
   std::optional<absl::Status> may;

@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/zone_layout.h"
+#include "kv/request/batch.h"
 #include "raft/planted.h"
 #include "server/log/logging.h"
 
@@ -452,9 +453,14 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       continue;
     }
     // Others send it on to the leader.
-    if (replica->IsLeader() && operation.action != kv::Action::kOpenSession &&
-        !operation.to_group && !operation.IsForGroup() && load_.Due()) {
-      Sample(operation, turn);
+    if (replica->IsLeader() && operation.IsBatch()) {
+      for (const kv::Step& step : kv::StepsOf(operation)) {
+        if (load_.Due()) Sample(operation, step.key, turn);
+      }
+    } else if (replica->IsLeader() &&
+               operation.action != kv::Action::kOpenSession &&
+               !operation.to_group && !operation.IsForGroup() && load_.Due()) {
+      Sample(operation, operation.key, turn);
     }
     replica->Request(std::move(operation), turn);
     replica->Touch(turn);

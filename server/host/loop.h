@@ -131,7 +131,8 @@ class Loop {
   void PostFrom(InboxEvent event, bool on_log_thread);
   void Handle(InboxEvent event, Turn& turn);
   void HandleOperations(std::vector<Operation> operations, Turn& turn);
-  void Sample(const Operation& operation, const Turn& turn);
+  void Sample(const Operation& operation, const std::string& key,
+              const Turn& turn);
   void HandlePeer(PeerEvent event, Turn& turn);
   // How often the keepers of the groups led here are asked.
   static constexpr uint64_t kKeeperTicks = 5;
@@ -180,6 +181,8 @@ class Loop {
   void CarryOut(Turn& turn);
   // Answers the gets that are quick, and queues the other reads.
   void ServeReads(Turn& turn);
+  // True if it has queued some of the gets.
+  bool ServeBatch(const ReadyReads& ready, Operation& batch, Turn& turn);
   // On a reader thread, each in a turn of its own.
   void ServeQueuedGets(GetQueue* queue);
   void ServeQueuedScans();

@@ -7,7 +7,9 @@
 
 #include "absl/container/inlined_vector.h"
 #include "kv/read/joined_hash.h"
+#include "kv/request/batch.h"
 #include "raft/planted.h"
+#include "server/host/batch_reply.h"
 #include "server/host/client_sockets.h"
 #include "server/host/loop.h"
 #include "server/replica/snapshot/snapshot_replica.h"
@@ -224,6 +226,10 @@ void Loop::ServeReads(Turn& turn) {
         queued = true;
         continue;
       }
+      if (operation.IsBatch()) {
+        queued |= ServeBatch(ready, operation, turn);
+        continue;
+      }
       gets.push_back(&operation);
       if (gets.size() == kv::kMaxReadTogether) serve();
     }
@@ -235,6 +241,61 @@ void Loop::ServeReads(Turn& turn) {
     }
   }
   FinishReads(turn);
+}
+
+// Leaves out huge values, collections and keys that may have expired.
+bool Loop::ServeBatch(const ReadyReads& ready, Operation& batch, Turn& turn) {
+  const std::vector<kv::Step>& steps = kv::StepsOf(batch);
+  kv::Result all;
+  kv::Result one;
+  uint64_t answered = 0;
+  std::vector<size_t> cold;
+  size_t next = 0;
+  const auto take = [&](absl::StatusOr<kv::Value> value) {
+    one.tag = next++;
+    if (!value.ok() || kv::IsCollection(value->type) ||
+        (value->expiry != 0 && !IsAlive(ready, steps[one.tag].key, &*value))) {
+      return;
+    }
+    one.found = value->found;
+    one.item() = std::move(value->item());
+    kv::AppendResult(one, &all.value);
+    ++answered;
+  };
+  const auto defer = [&](kv::Deferral why) {
+    if (why == kv::Deferral::kNotCached) cold.push_back(next);
+    ++next;
+  };
+  while (next < steps.size() && all.value.size() < kBatchReplyBytes) {
+    Keys keys;
+    for (const kv::Step& get :
+         absl::MakeConstSpan(steps).subspan(next, kv::kMaxReadTogether)) {
+      keys.emplace_back(get.key);
+    }
+    ready.machine->GetCached(keys, take, defer);
+  }
+  if (ready.IsOutdated()) [[unlikely]] {
+    turn.Reject(batch, kv::Code::kUnavailable, kStateReplaced);
+    return false;
+  }
+  const kv::Label label{kv::Action::kGet, batch.stale};
+  turn.stats->replies[label.index()][static_cast<int>(kv::Code::kOk)] +=
+      answered;
+  if (!cold.empty()) {
+    batch.sink =
+        std::make_shared<BatchReply>(std::move(batch.sink), cold.size());
+  }
+  for (const size_t position : cold) {
+    Operation get = batch;
+    static_cast<kv::Step&>(get) = steps[position];
+    get.body = nullptr;
+    get.weight = 1;
+    get.tag = position;
+    disk_gets_.Add(ready, std::move(get), turn);
+  }
+  all.group = batch.group;
+  turn.Answer(batch, std::move(all));
+  return !cold.empty();
 }
 
 ReplicaValues Loop::ReadReplica(raft::GroupId group,
@@ -321,6 +382,7 @@ void Loop::FinishReads(Turn& turn) {
   {
     const std::lock_guard lock(read_stats_mutex_);
     read_stats_.Merge(stats, kv::Action::kGet);
+    read_stats_.Merge(stats, kv::Action::kReadBatch);
     read_stats_.Merge(stats, kv::Action::kScan);
     read_stats_.Merge(stats, kv::Action::kRange);
   }
@@ -341,15 +403,16 @@ void Loop::ReturnBlocked(std::vector<Operation> reads) {
   });
 }
 
-void Loop::Sample(const Operation& operation, const Turn& turn) {
+void Loop::Sample(const Operation& operation, const std::string& key,
+                  const Turn& turn) {
   SampledOperation sampled;
   sampled.group = operation.group;
   sampled.write = operation.row().role != Role::kReader;
   sampled.at_nanos = turn.now_nanos;
   sampled.slot = operation.scan != nullptr
                      ? static_cast<kv::Slot>(operation.scan->slot)
-                     : parts_.maps->Get()->SlotOf(operation.key);
-  sampled.key = operation.key;
+                     : parts_.maps->Get()->SlotOf(key);
+  sampled.key = key;
   load_.Add(std::move(sampled));
 }
 

@@ -55,7 +55,7 @@ void RouteOperation(const kv::ClusterMap& map, const LocalSlots& slots,
     return RouteInView(map, operation);
   }
   if (operation.IsScan()) RouteScan(map, slots, operation);
-  if (operation.HasKey() || operation.IsTransaction() ||
+  if (operation.HasKey() || operation.IsTransaction() || operation.IsBatch() ||
       operation.IsRedisBatch() ||
       (operation.IsForGroup() && !operation.to_group)) {
     operation.group = slots.Route(map, map.SlotOf(operation.key));

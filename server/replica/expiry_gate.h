@@ -42,7 +42,9 @@ class ExpiryGate {
     return false;
   }
   bool Rejects(const Operation& write) {
-    return overloaded_ && write.options.Has(kv::Option::kTtl) &&
+    if (!overloaded_) return false;
+    if (write.IsBatch()) return write.sets_expiry && RejectsNew(write.weight);
+    return write.options.Has(kv::Option::kTtl) &&
            !write.options.Has(kv::Option::kLease) &&
            !write.row().needs_existing_key && RejectsNew(1);
   }

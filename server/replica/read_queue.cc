@@ -1,9 +1,22 @@
 #include "server/replica/read_queue.h"
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/request_keys.h"
 #include "raft/planted.h"
 
 namespace kv739::server {
+namespace {
+
+// How many of the first reads have about that many keys together.
+size_t ReadsWithKeys(absl::Span<const Operation> reads, size_t keys) {
+  size_t count = 0;
+  for (size_t sum = 0; count < reads.size() && sum < keys; ++count) {
+    sum += reads[count].weight;
+  }
+  return count;
+}
+
+}  // namespace
 
 // A transaction's writes have their versions from its Prepare on.
 bool ReadQueue::HasReached(const Operation& get) const {
@@ -73,8 +86,14 @@ void ReadQueue::OnApplied(Turn& turn) {
         return true;
       }
       read.Enter(Phase::kQueue, turn.now_nanos);
-      if (intents.empty() || read.IsPaged() || !intents.Blocks({read.key})) {
-        return false;
+      const auto must_wait = [&intents](const kv::Step& get) {
+        return intents.Blocks({get.key});
+      };
+      if (intents.empty() || !kv::AnyStep(read, must_wait)) return false;
+      if (read.IsBatch()) {
+        if (KV739_PLANTED(X6_batch_passes_intent)) return false;
+        turn.Answer(read, {});  // its gets come again, one by one
+        return true;
       }
       replica_.Block(std::move(read), turn);
       return true;
@@ -85,7 +104,8 @@ void ReadQueue::OnApplied(Turn& turn) {
 
 void ReadQueue::Release(kv::Millis next_expiry, Turn& turn) {
   if (readable_.empty()) return;
-  std::vector<Operation> reads = readable_.Take(turn.keys_each);
+  std::vector<Operation> reads =
+      readable_.Take(ReadsWithKeys(readable_.waiting(), turn.keys_each));
   replica_.RefuseOutdated(&reads, turn);
   // A former leader's clock goes back to each entry that it applies, so a key
   // that was due when the read began could appear alive.

@@ -77,6 +77,14 @@ void WriteQueue::ReleaseHeld(bool all) {
   }
 }
 
+bool WriteQueue::RejectBatch(Operation* batch) {
+  if (batch->in_doubt) return false;
+  replica_.Refuse(*batch, kv::Code::kOverloaded,
+                  "some writes of the batch must wait; send them one by one",
+                  replica_.loop->turn());
+  return true;
+}
+
 void WriteQueue::Readmit(Operation write) {
   if (!replica_.loop->turn().RefuseIfLate(write)) Admit(std::move(write));
 }

@@ -101,6 +101,9 @@ class WriteQueue {
   // ---- for tasks ----
   void AddGate(WriteGate* gate);
   void RemoveGate(WriteGate* gate) { std::erase(gates_, gate); }
+  // For a gate that would hold some writes of a batch. Makes the client send
+  // them one by one, unless an earlier attempt may have taken effect.
+  bool RejectBatch(Operation* batch);
   void Readmit(Operation write);    // that a gate has held
   void Pace(Operation&& write);     // past all gates but the backlog
   void Enqueue(Operation&& write);  // past all gates of its arrival

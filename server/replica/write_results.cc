@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/format/write_batch.h"
+#include "kv/request/frames.h"
 #include "kv/request/roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
@@ -77,6 +79,26 @@ kv::Result ReplyOf(kv::ApplyResult result, bool conditional, bool of_session) {
       break;
   }
   return reply;
+}
+
+// Each write counts in the metrics as if it had come alone.
+kv::Result ReplyOfBatch(absl::string_view answers, LoopStats* stats) {
+  kv::Result all;
+  all.value.reserve(answers.size());
+  for (kv::Reader in(answers); !in.done();) {
+    kv::BatchAnswer answer;
+    // An answer without a fingerprint may be that of another write.
+    if (!kv::ReadBatchAnswer(&in, &answer)) {
+      return ReplyOf({.code = kv::ApplyCode::kSequenceReused}, false, true);
+    }
+    kv::Result reply = ReplyOf(std::move(answer.result), answer.label.variant,
+                               /*of_session=*/true);
+    if (kv::MayHaveRoots(reply)) kv::HideRoots(/*of_read=*/false, &reply);
+    reply.tag = answer.position;
+    ++stats->replies[answer.label.index()][static_cast<int>(reply.code)];
+    kv::AppendResult(reply, &all.value);
+  }
+  return all;
 }
 
 // An answer that an earlier release has stored can be the root of a large hash.
@@ -190,8 +212,11 @@ void WriteQueue::AnswerApplied(const raft::Entry& entry, kv::ApplyResult result,
   const bool is_transaction = operation.action == kv::Action::kTransaction ||
                               operation.action == kv::Action::kDecide;
   const bool is_retry = result.duplicate;
-  kv::Result reply = is_transaction && result.code == kv::ApplyCode::kOk
+  const bool executed = result.code == kv::ApplyCode::kOk;
+  kv::Result reply = is_transaction && executed
                          ? kv::ResultOfTransaction(result.old_value)
+                     : operation.IsBatch() && executed
+                         ? ReplyOfBatch(result.old_value, turn.stats)
                          : ReplyOf(std::move(result), operation.IsConditional(),
                                    operation.session != 0);
   if (!extended) {

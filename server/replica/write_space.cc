@@ -59,11 +59,13 @@ bool WriteQueue::HoldSpace(Operation& write, Turn& turn) {
   write.most_bytes = static_cast<int64_t>(
       kv::MostBytes(command, nullptr, write.As<kv::Transaction>()));
   if (write.most_bytes == 0) return true;
-  if (!draining_) {
-    const GroupCredit::Verdict verdict = credit_.TryHold(command, &write);
-    if (verdict == GroupCredit::Verdict::kHeld) return true;
-    draining_ = verdict == GroupCredit::Verdict::kAfterOthers;
-  }
+  const GroupCredit::Verdict verdict = draining_
+                                           ? GroupCredit::Verdict::kAfterOthers
+                                           : credit_.TryHold(command, &write);
+  if (verdict == GroupCredit::Verdict::kHeld) return true;
+  // Some of its writes may fit, and its deletes free space for the others.
+  if (write.IsBatch() && RejectBatch(&write)) return false;
+  draining_ = verdict == GroupCredit::Verdict::kAfterOthers;
   KV739_PROBE(server_write_waits_for_disk_space);
   if (starved_bytes_ >= replica_.options.raft.max_uncommitted_bytes) {
     replica_.Refuse(write, kv::Code::kOverloaded,

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/log_privacy.h"
 #include "kv/request/backup.h"
+#include "kv/request/request_keys.h"
 #include "raft/planted.h"
 #include "server/auth/session_caller.h"
 
@@ -20,6 +21,16 @@ void NoteBackupRequest(const Access& access, const Sender& sender,
               request.row().name,
               absl::StrCat("group ", request.group.value(), ": ", what),
               absl::OkStatus());
+}
+
+// A reservation holds up writers, so it is only for one of them.
+bool MayReserve(const Sender& sender, const kv::Request& request) {
+  bool may = true;
+  kv::ForEachKey(request, [&](absl::string_view key, Role, const kv::Step*) {
+    may = may &&
+          (sender.free || sender.requester.caller->May(Role::kWriter, key));
+  });
+  return may;
 }
 
 }  // namespace
@@ -89,6 +100,9 @@ std::optional<kv::Result> Dispatcher::Add(const Sender& sender,
   } else {
     if (operation.action == kv::Action::kBackup) [[unlikely]] {
       NoteBackupRequest(*access_, sender, operation);
+    }
+    if (operation.TakesTurn() && !MayReserve(sender, operation)) {
+      operation.turn = kv::Extension::Reserve::kNo;
     }
     operation.session_caller = sender.in_sessions;
     batch->operations_.push_back(std::move(operation));

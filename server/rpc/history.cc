@@ -100,7 +100,8 @@ History::Totals History::ReadTotals(const HostStats& stats) const {
   for (const kv::Label label : kv::AllLabels()) {
     if (label.IsInternal() || label.IsLongPoll() ||
         label.action == kv::Action::kOpenSession ||
-        label.action == kv::Action::kRedisBatch) {
+        label.action == kv::Action::kRedisBatch ||
+        kv::Step{label.action}.IsBatch()) {
       continue;
     }
     for (const kv::Code code : kv::kCodes) {

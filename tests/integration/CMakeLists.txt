@@ -192,7 +192,7 @@ foreach(program interface_program_c interface_program_cpp)
   add_dependencies(kv739_cluster_tests ${program})
 endforeach()
 
-foreach(script keys/namespaces keys/hashes clients/interfaces keys/views)
+foreach(script keys/namespaces keys/hashes clients/interfaces keys/views keys/batches)
   cmake_path(GET script FILENAME name)
   add_test(NAME ${name}_test
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}.py --build ${PROJECT_BINARY_DIR})

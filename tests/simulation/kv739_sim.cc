@@ -126,6 +126,8 @@ constexpr RareEvent kRareEvents[] = {
     {"pages collected", &Result::collected_pages},
     {"locks and leases held", &Result::holds},
     {"keys deleted by range", &Result::range_deleted},
+    {"writes in batches", &Result::batched_writes},
+    {"updates that took a turn", &Result::turns},
 };
 
 // For each probe and rare event: whether the seed with this result has reached

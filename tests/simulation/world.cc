@@ -19,6 +19,7 @@
 #include "tests/simulation/machine/sim_streams.h"
 #include "tests/simulation/workloads/world_applications.h"
 #include "tests/simulation/workloads/world_backups.h"
+#include "tests/simulation/workloads/world_batches.h"
 #include "tests/simulation/workloads/world_cold_keys.h"
 #include "tests/simulation/workloads/world_large_values.h"
 #include "tests/simulation/workloads/world_locks.h"
@@ -147,7 +148,8 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kCatchUp, &NewCatchUp),
         std::pair(Fault::kOverload, &NewOverload),
         std::pair(Fault::kOutages, &NewOutages),
-        std::pair(Fault::kViews, &NewViewReaders)}) {
+        std::pair(Fault::kViews, &NewViewReaders),
+        std::pair(Fault::kBatches, &NewBatchUsers)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }

@@ -136,6 +136,8 @@ struct Result {
   uint64_t collected_pages = 0;
   uint64_t holds = 0;          // of locks and leases
   uint64_t range_deleted = 0;  // keys
+  uint64_t batched_writes = 0;
+  uint64_t turns = 0;  // updates that were committed with a reservation
   uint64_t write_outs = 0;
   uint64_t cold_transactions = 0;
   uint64_t overloads = 0;  // that were checked to their end

@@ -114,6 +114,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"demotions", 60, 0},
     {"overload", 0, 0},  // in one world of fifty
     {"outages", 0, 0},   // the same
+    {"batches", 0, 0},   // see DrawWorkloads()
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -137,6 +138,7 @@ constexpr uint64_t kViewStream = 0x71e3;
 constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr uint64_t kOverloadStream = 0x10ad;
 constexpr uint64_t kOutagesStream = 0x0da7e;
+constexpr uint64_t kBatchStream = 0xba7c4;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -200,7 +202,8 @@ void Reconcile(const Options& options, Profile* p) {
   for (size_t i = kApplicationKinds + 1; i < kApplicationKindsEnd; ++i) {
     if (options.with[i]) p->faults.set(kApplicationKinds);
   }
-  if (requested(Fault::kQueues) || requested(Fault::kViews))
+  if (requested(Fault::kQueues) || requested(Fault::kViews) ||
+      requested(Fault::kBatches))
     p->faults.set(kApplicationKinds);
   if (p->has(Fault::kGrowth)) Drop({Fault::kRemovals, Fault::kHeavyWrites}, p);
   // Worlds that were asked for another kind keep their shape.
@@ -370,6 +373,13 @@ void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
          p);
   }
   if (!p->has(Fault::kApplications)) Drop({Fault::kQueues, Fault::kViews}, p);
+  // Worlds that were asked for another kind keep their shape.
+  const auto batches = static_cast<size_t>(Fault::kBatches);
+  p->faults[batches] =
+      p->has(Fault::kApplications) && options.earlier == nullptr &&
+      (options.with[batches] ||
+       (options.with.none() && !options.without[batches] &&
+        sim::SimRandom(options.seed + kBatchStream).Chance(1, 2)));
   // A view trusts every replica's store to show all of its keys.
   for (const Fault other : {Fault::kShortWalk, Fault::kHiddenKeys,
                             Fault::kPoorMajority, Fault::kOldCopy}) {

@@ -25,6 +25,7 @@ class WorldTest : public ::testing::Test {
   static Result Run(Options options) {
     // It would replace all other faults of a seed that once found a bug.
     options.without.set(static_cast<size_t>(Fault::kOutages));
+    options.without.set(static_cast<size_t>(Fault::kBatches));  // or shift them
     Result result = Simulate(options);
     EXPECT_EQ(result.failure, "")
         << "seed " << options.seed << ": " << result.profile << "\n"
@@ -382,6 +383,13 @@ TEST_F(ApplicationTest, RedisLocksAndRangeDeletesRunTheSameWayTwice) {
   EXPECT_GT(result.holds, 4u);
   EXPECT_GT(result.range_deleted, 0u);
   EXPECT_EQ(result.digest, run().digest);
+}
+
+TEST_F(ApplicationTest, BatchesAndUpdatesSurviveMovesAndCrashes) {
+  const Result result = RunWith(
+      {Fault::kBatches, Fault::kExpiry, Fault::kMoves, Fault::kKill}, 2);
+  EXPECT_GT(result.batched_writes, 20u);
+  EXPECT_GT(result.turns, 0u);
 }
 
 TEST_F(ApplicationTest, QueuesRunTheSameWayTwice) {

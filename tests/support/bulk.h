@@ -29,22 +29,31 @@ class Bulk {
     return value;
   }
 
-  // Puts keys [first, last).
+  // Puts keys [first, last). Tests count on a log entry for each, so it does
+  // not use a batch.
   absl::Status Put(int first, int last, int round) {
+    const kv739_callback done = [](void* status, int code,
+                                   const kv739_result*) {
+      if (code >= 0) return;
+      *static_cast<absl::Status*>(status) =
+          absl::UnavailableError(kv739_last_error());
+    };
     for (int begin = first; begin < last; begin += kBatch) {
-      const int end = std::min(begin + kBatch, last);
-      std::vector<std::string> keys, values;
-      for (int i = begin; i < end; ++i) {
-        keys.push_back(Key(i));
-        values.push_back(Value(i, round));
+      absl::Status started;
+      absl::Status ended;
+      for (int i = begin; i < std::min(begin + kBatch, last); ++i) {
+        const std::string key = Key(i);
+        const std::string value = Value(i, round);
+        done(&started,
+             kv739_client_put_async(client_.handle(), key.data(), key.size(),
+                                    value.data(), value.size(), kTimeoutMs,
+                                    done, &ended),
+             nullptr);
       }
-      const std::vector<kv739_slice> key_slices = Slices(keys);
-      const std::vector<kv739_slice> value_slices = Slices(values);
-      std::vector<int> codes(keys.size());
-      const int code = kv739_client_batch_put(
-          client_.handle(), key_slices.data(), value_slices.data(), keys.size(),
-          kTimeoutMs, codes.data(), nullptr);
-      if (code < 0) return absl::UnavailableError(kv739_last_error());
+      // Every callback comes by its timeout.
+      done(&started, kv739_flush(client_.handle(), 2 * kTimeoutMs), nullptr);
+      started.Update(ended);
+      if (!started.ok()) return started;
     }
     return absl::OkStatus();
   }

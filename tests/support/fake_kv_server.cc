@@ -670,6 +670,11 @@ bool FakeCluster::Handle(int server, absl::string_view requests,
         violation_ = "a malformed request";
         return false;
       }
+      if (request.IsBatch()) {  // so scripts see each of its operations
+        answers.push_back(kv::Failure(kv::Code::kUnsupported, "no batches"));
+        answers.back().tag = attempt.tag;
+        continue;
+      }
       const Seen seen = Look(server, request);
       seen_.push_back(seen);
       seen_more_.notify_all();

@@ -197,6 +197,7 @@ void BulkWriter::Send(Write* write) {
   if (kv::IsCollection(record.type) || record.long_key) {
     put.extension = kv::Extend();
   }
+  put.of_batch = true;
   // Version 0 means that the key is absent.
   put.options.Set(options_.if_absent ? kv::Option::kIfVersion
                                      : kv::Option::kBlind);

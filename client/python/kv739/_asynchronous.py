@@ -38,8 +38,9 @@ from . import _library as lib
 from ._async_lease import AsyncLease, AsyncLock
 from ._errors import Closed, Error
 from ._library import FileName, Page, milliseconds, quick
-from ._ranges import AsyncRanges, page_of
-from ._requests import AsyncCalls, Convert, Operation, T, answers_of, request_of, requests_of
+from ._packed import answers_of, pack, page_of
+from ._ranges import AsyncRanges
+from ._requests import AsyncCalls, Convert, Operation, T, request_of
 from ._thread_state import ThreadState
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
@@ -109,12 +110,10 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient, Views):
         if not operations:
             return []
 
-        def take(code: int, _: int, codes: Any, results: Any) -> List[Answer]:
-            return answers_of(operations, code, codes, results)
-
+        requests = pack(operations)
         return await self._start(
-            quick.kv739_client_execute_batch_async, take, requests_of(operations),
-            len(operations), milliseconds(timeout), _on_batch,
+            quick.kv739_client_batch_packed_async, functools.partial(answers_of, operations),
+            requests, len(requests), milliseconds(timeout), _on_answer,
         )  # fmt: skip
 
     async def view(
@@ -141,13 +140,18 @@ class AsyncClient(AsyncCalls, AsyncRanges, BaseAsyncClient, Views):
     ) -> Changes:
         """`function` may be a coroutine function."""
         update = Update(keys, milliseconds(timeout) or self._timeout_ms)
-        while True:
-            returned = function(update.values(await self._commit(update, timeout)))
-            changes = cast(Changes, await returned if inspect.isawaitable(returned) else returned)
-            commit = update.commit_of(changes)
-            if commit is None or await self._commit(commit, timeout):
-                return changes
-            await asyncio.sleep(update.backoff())
+        committed = False
+        try:
+            while True:
+                got = function(update.values(await self._commit(update, timeout)))
+                changes = cast(Changes, await got if inspect.isawaitable(got) else got)
+                commit = update.commit_of(changes)
+                if commit is None or (committed := bool(await self._commit(commit, timeout))):
+                    return changes
+                await asyncio.sleep(update.backoff())
+        finally:
+            if not committed:
+                update.cancel(self._current_handle())
 
     async def _pages(
         self, prefix: Bytes, flags: int, timeout: Optional[float], answers: bool = False
@@ -374,7 +378,6 @@ def _end(number: int, *arguments: Any) -> None:
 
 
 _on_answer = lib.Callback(_end)
-_on_batch = lib.BatchCallback(_end)
 # By the number that the library hands back.
 _waiting: "Dict[int, Tuple[_Connection, asyncio.Future[Any], Take[Any]]]" = {}
 _numbers = itertools.count(1)

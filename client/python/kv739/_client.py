@@ -2,7 +2,7 @@
 
 import os
 import time
-from ctypes import byref, c_int, c_void_p
+from ctypes import byref, c_void_p
 from types import TracebackType
 from typing import Any, Callable, Iterable, Iterator, List, Optional, Sequence, Tuple, Type
 
@@ -11,8 +11,9 @@ from ._errors import Closed, Error, InvalidArgument
 from ._interruptible import STEP_MS, interruptible
 from ._lease import Lease, Lock
 from ._library import FileName, Page, milliseconds, waiting
-from ._ranges import BlockingRanges, page_of
-from ._requests import BlockingCalls, Convert, Operation, T, answers_of, request_of, requests_of
+from ._packed import answers_of, pack, page_of
+from ._ranges import BlockingRanges
+from ._requests import BlockingCalls, Convert, Operation, T, request_of
 from ._transaction import Compare, Transaction, TransactionResult
 from ._update import Changes, Key, Update, Values
 from ._values import Answer, Bytes, Duration, Stats, to_bytes
@@ -189,17 +190,22 @@ class Client(BlockingCalls, BlockingRanges, Views):
         values (None deletes a key), a list of Operations, or None to change nothing. A new
         value removes the key's time to live, as set() does. To give up, raise an exception.
 
-        After a conflict `function` is called again, so it should have no side effects. No
-        attempt starts after `timeout`; Timeout is raised instead. Returns the last result
-        of `function`.
+        After a conflict `function` is called again, so it should have no side effects.
+        Callers that compete for a key take turns. No attempt starts after `timeout`; Timeout
+        is raised instead. Returns the last result of `function`.
         """
         update = Update(keys, milliseconds(timeout) or self._timeout_ms)
-        while True:
-            changes = function(update.values(self._commit(update, timeout)))
-            commit = update.commit_of(changes)
-            if commit is None or self._commit(commit, timeout):
-                return changes
-            time.sleep(update.backoff())
+        committed = False
+        try:
+            while True:
+                changes = function(update.values(self._commit(update, timeout)))
+                commit = update.commit_of(changes)
+                if commit is None or (committed := bool(self._commit(commit, timeout))):
+                    return changes
+                time.sleep(update.backoff())
+        finally:
+            if not committed:
+                update.cancel(self._handle)
 
     def watch(
         self,
@@ -293,20 +299,16 @@ class Client(BlockingCalls, BlockingRanges, Views):
                 lib.quick.kv739_call_free(call)
 
     def _batch(self, operations: Sequence[Operation], timeout: Optional[float]) -> List[Answer]:
-        count = len(operations)
-        codes = (c_int * count)()
-        results = (c_void_p * count)()
+        requests, result = pack(operations), c_void_p()
         try:
-            code = waiting.kv739_client_execute_batch(
-                self._handle, requests_of(operations), count, milliseconds(timeout),
-                codes, results,
-            )  # fmt: skip
-            if code < 0 and not any(codes):
+            code = waiting.kv739_client_batch_packed(
+                self._handle, requests, len(requests), milliseconds(timeout), result
+            )
+            if not result:
                 raise self._failure(code)  # of the call, before any began
-            return answers_of(operations, code, codes, results)
+            return answers_of(operations, code, result)
         finally:
-            for result in results:
-                lib.quick.kv739_result_free(result)
+            lib.quick.kv739_result_free(result)
 
     def _pages(
         self, prefix: Bytes, flags: int, timeout: Optional[float], answers: bool = False

@@ -100,9 +100,6 @@ class Cursor(ctypes.Structure):
 
 
 Callback = ctypes.CFUNCTYPE(None, c_void_p, c_int, c_void_p)
-BatchCallback = ctypes.CFUNCTYPE(
-    None, c_void_p, c_int, c_size_t, POINTER(c_int), POINTER(c_void_p)
-)
 
 
 def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> Any:
@@ -144,8 +141,6 @@ declare(quick, "result_version", c_uint64, c_void_p)
 declare(quick, "scan_result_free", None, c_void_p)
 declare(quick, "scan_result_count", c_size_t, c_void_p)
 declare(quick, "scan_result_more", c_int, c_void_p)
-declare(quick, "scan_result_key", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
-declare(quick, "scan_result_value", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
 declare(quick, "scan_result_cursor", None, c_void_p, POINTER(Cursor))
 
 

@@ -9,8 +9,8 @@ from ._arguments import unsigned
 from ._errors import InvalidArgument
 from ._interruptible import interruptible
 from ._library import declare, milliseconds, quick, waiting
-from ._requests import answer_reader
-from ._values import Answer, Bytes, to_bytes, value_or_collection
+from ._packed import page_of
+from ._values import Answer, Bytes, to_bytes
 
 Seconds = Optional[float]
 _REVERSE, _DELETE = 4, 8  # KV739_RANGE_*
@@ -20,9 +20,7 @@ _range = [c_void_p, *_bounds, c_size_t, c_int, c_int]
 declare(quick, "prefix_end", c_size_t, c_char_p, c_size_t, c_void_p)
 declare(waiting, "client_range", c_int, *_range, POINTER(c_void_p))
 declare(quick, "client_range_async", c_int, *_range, lib.Callback, c_void_p)
-_entry_answer = answer_reader("scan_result_", c_void_p, c_size_t)
 declare(quick, "scan_result_next_key", c_void_p, c_void_p, POINTER(c_size_t))
-declare(quick, "scan_result_collection", c_char_p, c_void_p, c_size_t)
 declare(quick, "scan_result_slow", c_int, c_void_p)
 declare(quick, "scan_result_advice", c_char_p, c_void_p)
 declare(quick, "range_job_new", c_int, *_bounds, c_int, c_void_p)
@@ -62,18 +60,6 @@ def _page_arguments(
         raise InvalidArgument("the limit of a page must be at least 1, or None")
     flags = (_REVERSE if reverse else 0) | (lib.KEYS_ONLY if keys_only else 0)
     return limit or 0, flags | (lib.STALE if stale else 0), milliseconds(timeout)
-
-
-def page_of(page: Any, answers: bool) -> lib.Page:
-    length = c_size_t()
-    out = byref(length)
-    entries = []
-    for i in range(quick.kv739_scan_result_count(page)):
-        key = ctypes.string_at(quick.kv739_scan_result_key(page, i, out), length.value)
-        value = ctypes.string_at(quick.kv739_scan_result_value(page, i, out), length.value)
-        value = value or value_or_collection(value, quick.kv739_scan_result_collection(page, i))
-        entries.append((key, _entry_answer(True, value, page, i) if answers else value))
-    return lib.Page(entries, quick.kv739_scan_result_more(page) != 0)
 
 
 def _page_of(code: int, result: Any) -> RangePage:

@@ -6,11 +6,11 @@ All of them use the general call of lib739kv.h. A new action changes only this m
 import ctypes
 import struct
 from ctypes import POINTER, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
-from typing import Any, Awaitable, Callable, List, NamedTuple, Optional, Sequence, TypeVar, Union
+from typing import Any, Awaitable, Callable, NamedTuple, Optional, TypeVar
 
 from . import _library as lib
 from ._arguments import ttl_ms, unsigned
-from ._errors import BatchError, Error, InvalidArgument
+from ._errors import InvalidArgument
 from ._library import declare, quick, waiting
 from ._values import Answer, Bytes, Duration, to_bytes
 
@@ -78,11 +78,8 @@ class Request(ctypes.Structure):
 _SIZE = ctypes.sizeof(Request)
 _out = POINTER(c_void_p)
 _one = [c_void_p, POINTER(Request), c_int]
-_many = [c_void_p, POINTER(Request), c_size_t, c_int]
 declare(waiting, "client_execute_begin", c_int, *_one, c_int, _out, _out)
 declare(quick, "client_execute_async", c_int, *_one, lib.Callback, c_void_p)
-declare(waiting, "client_execute_batch", c_int, *_many, POINTER(c_int), _out)
-declare(quick, "client_execute_batch_async", c_int, *_many, lib.BatchCallback, c_void_p)
 
 
 class Operation(NamedTuple):
@@ -357,10 +354,6 @@ def request_of(operation: Operation) -> Request:
     return Request(_SIZE, action, stale, options, key, len(key), value, length, version)
 
 
-def requests_of(operations: Sequence[Operation]) -> "ctypes.Array[Request]":
-    return (Request * len(operations))(*map(request_of, operations))
-
-
 def answer_reader(prefix: str, *argument_types: Any) -> Callable[..., Answer]:
     """Returns read(done, value, *arguments), which takes the rest of an Answer from the C
     calls with this prefix. It sets only the attributes that the item has."""
@@ -411,30 +404,3 @@ def answer_of_step(operation: Operation, result: Any) -> Answer:
     if not operation.writes or operation.kind & _KIND_MASK == INCR:
         return _answer(operation, 0 if found else 1, result)
     return Answer(bool(found) or operation.writes_always, None, quick.kv739_result_version(result))
-
-
-def answers_of(
-    operations: Sequence[Operation], first: int, codes: Any, results: Any
-) -> List[Answer]:
-    """Converts the results of a batch. `first` is the code of the first failure."""
-    why = quick.kv739_last_error() if first < 0 else b""
-    outcomes: List[Union[Answer, Error]] = []
-    for operation, code, result in zip(operations, codes, results):
-        if code < 0:
-            reason = quick.kv739_last_error_reason_at(len(outcomes))
-            outcomes.append(lib.error_of(code, why or quick.kv739_strerror(code), reason))
-            why = b""
-        else:
-            outcomes.append(_answer(operation, code, result))
-    answers = [outcome for outcome in outcomes if isinstance(outcome, Answer)]
-    if len(answers) == len(outcomes):
-        return answers
-    errors = [outcome for outcome in outcomes if isinstance(outcome, Error)]
-    error = BatchError(f"{len(errors)} of {len(outcomes)} operations failed: {errors[0]}")
-    error.code = first
-    error.outcomes = outcomes
-    error.maybe_applied = any(
-        operation.writes and (isinstance(outcome, Answer) or outcome.maybe_applied)
-        for operation, outcome in zip(operations, outcomes)
-    )
-    raise error

@@ -9,7 +9,7 @@ from ctypes import c_int, c_void_p
 from typing import Any, Dict, Generic, Iterable, Mapping, Optional, Sequence, TypeVar, Union
 
 from ._errors import InvalidArgument
-from ._library import check, declare, quick
+from ._library import Handle, check, declare, quick
 from ._requests import Operation
 from ._transaction import Transaction, TransactionResult, list_of
 from ._values import Bytes
@@ -21,6 +21,7 @@ Changes = TypeVar("Changes", bound=Union[Mapping[Any, Optional[Bytes]], Sequence
 declare(quick, "update_read", c_int, c_void_p, c_void_p)
 declare(quick, "update_guard", c_int, c_void_p, c_void_p)
 declare(quick, "update_pause", c_int, c_void_p, c_int)
+declare(quick, "update_cancel", None, c_void_p, c_void_p)
 
 
 class Update(Transaction, Generic[Key]):
@@ -63,3 +64,7 @@ class Update(Transaction, Generic[Key]):
         pause_ms: int = quick.kv739_update_pause(self, left_ms)
         check(pause_ms)
         return pause_ms / 1000
+
+    def cancel(self, handle: Optional[Handle]) -> None:
+        """Lets the next caller take its turn, if the update ends without a commit."""
+        quick.kv739_update_cancel(handle, self)

@@ -111,6 +111,9 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   }
 
   bool Intercept(Operation* write) override {
+    if (write->IsBatch()) {
+      return throttle_.active() && context_.writes().RejectBatch(write);
+    }
     return throttle_.Delay(table(), write, context_.turn().now_nanos);
   }
 

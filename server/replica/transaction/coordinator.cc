@@ -41,7 +41,8 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   run->deadline_nanos = context_.DeadlineOf(request);
   run->only_reads = !request.IsWrite();
   run->after_conflict = after_conflict;
-  if (request.reserve() == kv::Extension::Reserve::kEnd) {
+  if (request.reserve() == kv::Extension::Reserve::kEnd ||
+      request.TakesTurn()) {
     run->holder = AgeOfHolder(request);
   }
   if (request.IsOfPieces()) run->age = AgeOfHolder(request);
@@ -113,8 +114,9 @@ void TransactionCoordinator::RunLocally(const RunPointer& run) {
                              : std::move(result));
       }};
   // A read that reserves needs no read index: its holder compares the keys.
-  const bool reserves =
-      !run->holder && run->request.reserve() != kv::Extension::Reserve::kNo;
+  // But an update may end without a commit.
+  const bool reserves = !run->holder && !run->keeps_reservation() &&
+                        run->request.reserve() != kv::Extension::Reserve::kNo;
   if (!reserves || !context_.ready()) return reader_.Start(std::move(own));
   own.time.now = context_.now();
   reader_.Continue(std::move(own));
@@ -135,7 +137,8 @@ void TransactionCoordinator::ClaimOwnKeys(
     void (TransactionCoordinator::*granted)(const RunPointer&)) {
   if (context_.locks().idle()) return (this->*granted)(run);
   // A commit takes the place of its reservation, at the front of the queue.
-  const std::optional<kv::Age> holder = std::exchange(run->holder, {});
+  const std::optional<kv::Age> holder =
+      run->keeps_reservation() ? std::nullopt : std::exchange(run->holder, {});
   context_.Claim({.keys = ClaimedKeys(own, run->after_conflict),
                   .age = holds_intents ? run->age : std::nullopt,
                   .since_nanos = holder ? 0 : run->since_nanos,
@@ -502,7 +505,7 @@ void TransactionCoordinator::EndReservation(Run* run) {
 
 void TransactionCoordinator::End(const RunPointer& run, kv::Result result) {
   Release(run.get());
-  EndReservation(run.get());
+  if (!run->keeps_reservation() || !result.ok()) EndReservation(run.get());
   Forget(*run);
   if (result.code == kv::Code::kNotLeader)
     result = context_.Deposed(run->request);

@@ -50,6 +50,10 @@ struct TransactionCoordinator::Run {
   const kv::Transaction& whole() const {
     return *request.As<kv::Transaction>();
   }
+  // The read of an update keeps the reservation of `holder` if it succeeds.
+  bool keeps_reservation() const {
+    return request.turn == kv::Extension::Reserve::kWait;
+  }
   bool is_piece() const {
     return request.reserve() == kv::Extension::Reserve::kPiece;
   }

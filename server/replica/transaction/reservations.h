@@ -25,6 +25,10 @@ class TransactionContext;
 // The age by which the holder of the request's reservation is known. Its commit
 // has this age too, so participants recognize it.
 inline kv::Age AgeOfHolder(const kv::Request& request) {
+  if (request.extension == nullptr) {
+    return {request.holder >> kv::kRandomHolderBits,
+            {.counter = request.holder}};
+  }
   return {request.extension->since_unix_ms,
           {.counter = request.extension->holder}};
 }

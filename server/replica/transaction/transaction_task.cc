@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "kv/request/request_keys.h"
 #include "raft/planted.h"
 #include "server/membership/recovery_guard.h"
 #include "server/replica/transaction/coordinator.h"
@@ -46,6 +47,13 @@ class TransactionTask final : public ReplicaTask, public WriteGate {
   }
 
   bool Intercept(Operation* write) override {
+    if (write->IsBatch()) {
+      const auto is_held = [this](const kv::Step& step) {
+        return !context_.locks().IsFree(step.key);
+      };
+      return kv::AnyStep(*write, is_held) &&
+             context_.writes().RejectBatch(write);
+    }
     if (!write->HasKey() || context_.locks().IsFree(write->key)) return false;
     QueueWrite(std::move(*write));
     return true;

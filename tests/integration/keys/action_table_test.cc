@@ -54,12 +54,13 @@ struct Ask {
   bool stale() const { return label.variant && label.IsRead(); }
 };
 
-// backup_status_test.cc has the action that only frames carry.
+// backup_status_test.cc and batches.py have actions that only frames carry.
 bool IsForClients(kv::Label label) {
   return !label.IsInternal() && label.action != kv::Action::kBackup &&
          label.action != kv::Action::kQueue &&
          label.action != kv::Action::kAwait &&
          label.action != kv::Action::kView &&
+         !kv::Step{label.action}.IsBatch() &&
          label.action != kv::Action::kRedisBatch;
 }
 

@@ -12,8 +12,10 @@
 #include "kv/collection/root.h"
 #include "kv/expiry/expiry_index.h"
 #include "kv/feed/feed_writer.h"
+#include "kv/format/write_batch.h"
 #include "kv/transaction/open_transactions.h"
 #include "tests/simulation/faults/world_tight_disks.h"
+#include "tests/simulation/machine/sim_clients.h"
 #include "tests/simulation/machine/sim_server.h"
 #include "tests/simulation/workloads/world_backups.h"
 #include "tests/simulation/workloads/world_ranges.h"
@@ -372,6 +374,8 @@ void Model::CompareStored(const LogFollower& log, const std::string& name,
 void Model::Execute(const LogFollower& log, const Committed& next,
                     const kv::ApplyResult& applied) {
   const kv::Command& command = *next.command;
+  if (command.op == kv::Op::kWriteBatch)
+    return ExecuteBatch(log, next, applied);
   // A transaction that only reads is checked when it is answered.
   if (command.session == 0 && !kv::IsWrite(command.op)) return;
   const CallPointer call = command.session == 0
@@ -405,6 +409,22 @@ void Model::Execute(const LogFollower& log, const Committed& next,
   if (!command.options.Has(kv::Option::kLease))
     write.options.Clear(kv::Option::kLease);
   call->answer = ExecuteWrite(write, applied.version);
+}
+
+// A write that the answer leaves out must not have changed its key.
+void Model::ExecuteBatch(const LogFollower& log, const Committed& next,
+                         const kv::ApplyResult& applied) {
+  const std::vector<kv::Command> writes =
+      kv::WritesOfBatch(*next.command).value();
+  kv::Reader in(applied.old_value);
+  for (kv::BatchAnswer answer; kv::ReadBatchAnswer(&in, &answer);) {
+    Committed one = next;
+    one.command = writes.at(answer.position);
+    one.command->sequence =
+        SequenceInBatch(one.command->sequence, answer.position);
+    Execute(log, one, answer.result);
+    ++world_->result().batched_writes;
+  }
 }
 
 ModelOutcome Model::EvaluateAt(const kv::Transaction& transaction,

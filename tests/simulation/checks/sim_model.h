@@ -131,6 +131,8 @@ class Model {
 
   void Execute(const LogFollower& log, const Committed& next,
                const kv::ApplyResult& applied);
+  void ExecuteBatch(const LogFollower& log, const Committed& next,
+                    const kv::ApplyResult& applied);
   kv::Result ExecuteTransaction(const Call& call,
                                 const kv::ApplyResult& applied, kv::Op op);
   kv::Result ExecuteWrite(const kv::Step& write, kv::Version version);

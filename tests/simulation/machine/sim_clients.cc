@@ -406,6 +406,13 @@ void SimClient::Execute(kv::Request request, Sent sent, Done done,
   Pump();
 }
 
+void SimClient::Together(const std::function<void()>& submit) {
+  const bool was_pumping = std::exchange(pumping_, true);
+  submit();
+  pumping_ = was_pumping;
+  Pump();
+}
+
 void SimClient::ReadAll() {
   const Profile& p = world_->profile();
   reading_ = true;
@@ -530,6 +537,12 @@ void SimClient::SendTo(client::NodeIndex node) {
       operation.floor = out.floor;
       operation.SetSenderFlags(out.flags);
       if (out.settles) operation.value.clear();
+      const auto& members = out.operation->members();
+      for (size_t n = 0; n < members.size(); ++n) {
+        client::WriteIdentity identity = out.identity;
+        identity.sequence = SequenceInBatch(identity.sequence, n);
+        static_cast<const ForeignCall&>(*members[n]).OnSent(identity);
+      }
       for (const auto& [number, call] : foreign_) {
         if (call != out.operation) continue;
         call->OnSent(out.identity);

@@ -46,6 +46,8 @@ class SimClient {
   using Done = std::function<void(kv::Result)>;
   // `timeout` 0: as of the workers, plus the request's wait.
   void Execute(kv::Request request, Sent sent, Done done, uint64_t timeout = 0);
+  // The requests that `submit` passes to Execute() travel together.
+  void Together(const std::function<void()>& submit);
   // Before Start(): it is the process of a client of an earlier world, with
   // that one's map and sessions.
   void TakeOver(SimClient* earlier);
@@ -130,6 +132,11 @@ class SimClient {
   std::map<std::string, std::deque<Known>> known_;  // by key, newest last
   std::vector<test::Operation> history_;
 };
+
+// Tells the writes of a batch apart, which share a sequence number.
+inline kv::Sequence SequenceInBatch(kv::Sequence sequence, size_t position) {
+  return sequence + ((position + 1) << 48);
+}
 
 // Keys of puts, deletes, compare-and-swaps and gets, and of appends and gets.
 std::string PutKey(int number);

@@ -39,6 +39,9 @@ class Applications {
   // Sends stale gets to a server while it installs a snapshot of the group.
   void ReadDuringInstallation(SimServer* server, raft::GroupId group);
 
+  std::vector<std::string> DrawKeys(uint64_t most);
+  kv::Step DrawWrite(const std::string& key);
+
  private:
   void Next();
   void Submit(kv::Request request, std::function<void(bool ok)> done);
@@ -46,10 +49,8 @@ class Applications {
   void CheckOverdue(uint64_t calm_since);
 
   const std::string& DrawKey();
-  std::vector<std::string> DrawKeys(uint64_t most);
   std::string DrawValue();
   kv::Millis DrawTtl();
-  kv::Step DrawWrite(const std::string& key);
   kv::Comparison DrawComparison(const std::string& key);
   kv::Transaction DrawTransaction(bool writes);
   kv::Transaction DrawTransfer();

@@ -91,10 +91,10 @@ void Workload::Execute(SimClient* client, kv::Request request,
     call->request.SetBody(all.whole);
     call->piece_results = std::move(all.results);
   }
-  // A read that reserves does not confirm the leadership.
+  // Redis's read that reserves does not confirm the leadership.
   using enum kv::Extension::Reserve;
-  call->request.stale |=
-      request.reserve() == kWait || request.reserve() == kTry;
+  call->request.stale |= !request.TakesTurn() && (request.reserve() == kWait ||
+                                                  request.reserve() == kTry);
   client->Execute(
       std::move(request),
       [this, call](const client::WriteIdentity& identity) {

@@ -105,8 +105,10 @@ class BatchCall : public std::enable_shared_from_this<BatchCall> {
   }
 
   void Start(size_t i) {
+    kv::Request item = items_[i];
+    item.of_batch = true;
     client_.Execute(
-        items_[i],
+        std::move(item),
         [self = shared_from_this(), i](kv::Result& answer) {
           self->Record(i, answer);
           self->Advance();

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/request/frames.h"
 #include "kv/request/unknown_write.h"
 #include "tests/support/requests.h"
 #include "tests/unit/client/engine/maps.h"
@@ -144,6 +145,64 @@ class EngineTest : public ::testing::Test {
   std::vector<NodeIndex> map_fetches_;
   std::vector<NodeIndex> again_;
 };
+
+class EngineBatchTest : public EngineTest {
+ protected:
+  // Submits the puts of a batch to a cluster of that level.
+  std::vector<Sent> SendPuts(uint32_t level = kv::kBatchLevel) {
+    kv::ClusterMap map = MapOf(5);
+    ++map.epoch;
+    map.feature_level = level;
+    engine_.LearnMap(map);
+    for (const char* key : {"a", "b", "c"}) {
+      kv::Request put{{kv::Action::kPut, key}};
+      put.of_batch = true;
+      puts_.push_back(std::make_shared<Operation>(std::move(put)));
+      puts_.back()->deadline = now_ + 5 * kSecond;
+      EXPECT_EQ(engine_.Submit(puts_.back(), now_), KV739_OK);
+    }
+    OpenSession();
+    return Take();
+  }
+
+  std::vector<std::shared_ptr<Operation>> puts_;
+};
+
+TEST_F(EngineBatchTest, AnOlderClusterGetsEachWrite) {
+  EXPECT_THAT(SendPuts(kv::kBatchLevel - 1), SizeIs(3));
+}
+
+TEST_F(EngineBatchTest, WhatTheResultLeavesOutIsSentAlone) {
+  const Sent batch = SendPuts().at(0);
+  kv::Result all = Ok(batch);
+  kv::Result rejected = kv::Failure(kv::Code::kWrongType, "a list");
+  rejected.tag = 2;
+  kv::AppendResult(rejected, &all.value);
+  kv::AppendResult({}, &all.value);
+  Deliver(batch, all);
+  const Sent alone = TakeOne();
+  EXPECT_EQ(alone.out.operation, puts_[1]);
+  EXPECT_GT(alone.out.identity.sequence, batch.out.identity.sequence);
+  EXPECT_EQ(CodeOf(puts_[0]), 1);
+  EXPECT_EQ(CodeOf(puts_[2]), KV739_E_REFUSED);
+}
+
+TEST_F(EngineBatchTest, ARejectedBatchIsSplit) {
+  const Sent batch = SendPuts().at(0);
+  Deliver(batch, Refuse(batch, kv::Code::kOverQuota));
+  EXPECT_THAT(Take(), SizeIs(3));
+}
+
+TEST_F(EngineBatchTest, ABatchInDoubtIsOnlyRepeated) {
+  const Sent batch = SendPuts().at(0);
+  Deliver(batch, Refuse(batch, kv::Code::kUnknown));
+  Advance(kFirstBackoff * 4);
+  const Sent again = TakeOne();
+  EXPECT_EQ(again.out.identity.sequence, batch.out.identity.sequence);
+  Deliver(again, Refuse(again, kv::Code::kOverQuota));
+  EXPECT_THAT(Take(), IsEmpty());
+  for (const auto& put : puts_) EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
+}
 
 TEST_F(EngineTest, AReadIsSentAtOnceAndEnds) {
   auto get = Submit(label::kGet, "k");

@@ -11,6 +11,8 @@
 #include "kv/apply/session_table.h"
 #include "kv/apply/state_machine.h"
 #include "kv/format/records.h"
+#include "kv/format/write_batch.h"
+#include "kv/request/batch.h"
 #include "kv/request/transaction.h"
 #include "tests/unit/kv/apply/state_support.h"
 
@@ -87,6 +89,41 @@ TEST_P(ExactlyOnce, ABatchIsEitherCommittedOrSettled) {
   EXPECT_EQ(settle(2), "answer " + large);
   EXPECT_EQ(settle(4), "");
   EXPECT_EQ(group_.machine().Get("k")->value, large);
+}
+
+TEST_P(ExactlyOnce, ARepeatedBatchOfWritesLeavesOutTheSameOnes) {
+  const SessionId s = group_.OpenSession();
+  group_.Do(Op::kPut, "large", std::string(kBatchOldValueBytes, 'L'));
+  const Request append{{Action::kAppend, "k", "x"}};
+  const Request increment{{Action::kIncrement, "k"}};
+  const Request put{{Action::kPut, "large", "small"}};
+  const Request batch = BatchRequest({&append, &increment, &put, &append});
+  const Command command = Make(Op::kWriteBatch, batch.payload(), s, 1, 1);
+  const std::string answers = group_.Do(command).old_value;
+  std::vector<ApplyCode> codes;
+  Reader in(answers);
+  for (BatchAnswer one; ReadBatchAnswer(&in, &one);) {
+    codes.push_back(one.result.code);
+  }
+  EXPECT_THAT(codes, ::testing::ElementsAre(ApplyCode::kOk,
+                                            ToApplyCode(Code::kNotANumber),
+                                            ApplyCode::kOk));
+  ASSERT_TRUE(group_.machine().Reload().ok());
+  EXPECT_TRUE(group_.Do(command).old_value == answers);
+  EXPECT_EQ(group_.Get("k"), "x");
+  EXPECT_EQ(group_.Get("large"), "small");
+}
+
+TEST(BatchAnswers, HaveTheDocumentedBytes) {
+  std::string bytes;
+  AppendBatchAnswer({5,
+                     {Action::kPut, /*variant=*/true},
+                     {.code = ApplyCode::kCompareFailed,
+                      .existed = true,
+                      .version = 7,
+                      .old_value = "v"}},
+                    &bytes);
+  EXPECT_EQ(absl::BytesToHexString(bytes), "050203010007000000000000000176");
 }
 
 TEST(Receipts, HaveTheDocumentedBytes) {

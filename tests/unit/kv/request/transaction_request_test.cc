@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/batch.h"
 #include "kv/request/request_keys.h"
 #include "kv/request/transaction.h"
 #include "kv/watch/cursor.h"
@@ -57,6 +58,23 @@ TEST(ForEachKey, EveryActionButThoseOfSessionsAndViewsNamesAKey) {
               action == Action::kOpenSession || action == Action::kView)
         << request.row().name;
   }
+}
+
+TEST(BatchRequest, HasOnlyValidGetsOrOnlyValidWrites) {
+  const Request get{{Action::kGet, "a"}};
+  const Request put{{Action::kPut, "b", "1"}};
+  const Request without_key{{Action::kPut, "", "1"}};
+  Request swap = put;
+  swap.options.Set(Option::kIfVersion, 5);
+  const Request writes = BatchRequest({&put, &swap});
+  EXPECT_TRUE(Validate(writes).ok());
+  EXPECT_EQ(StepsOf(writes), (std::vector<Step>{put, swap}));
+  EXPECT_TRUE(Validate(BatchRequest({&get, &get})).ok());
+  EXPECT_FALSE(Validate(BatchRequest({&get, &put})).ok());
+  EXPECT_FALSE(Validate(BatchRequest({&put, &get})).ok());
+  EXPECT_FALSE(Validate(BatchRequest({&put, &without_key})).ok());
+  EXPECT_FALSE(
+      Validate(BatchRequest(std::vector(kMaxTransactionSteps + 1, &get))).ok());
 }
 
 TEST(ForEachKey, VisitsComparisonsAndBothBranches) {

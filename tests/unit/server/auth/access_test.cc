@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "kv/request/transaction.h"
 #include "server/auth/token_expiry.h"
 #include "server/request/dispatcher.h"
 #include "tests/support/requests.h"
@@ -233,6 +234,28 @@ TEST_F(AccessTest, AForwardedRequestNeedsTheRoleOfItsOriginalCaller) {
   EXPECT_EQ(batch.size(), 0u);
   EXPECT_FALSE(dispatcher.Add(sender, Ask(label::kPut, "o/1"), &batch));
   EXPECT_EQ(batch.size(), 1u);
+}
+
+TEST_F(AccessTest, OnlyAWriterOfAllKeysReservesThem) {
+  const Access access = Of(TlsMode::kRequire);
+  Dispatcher dispatcher({std::shared_ptr<void>(), &access});
+  bool reserves = false;
+  dispatcher.Start([&reserves](const std::vector<Operation>& all) {
+    reserves = all.front().TakesTurn();
+  });
+  kv::Transaction gets;
+  gets.branches[kv::kThen] = {{kv::Action::kGet, "o/1"},
+                              {kv::Action::kGet, "k"}};
+  for (const Caller& caller : {writer_, mixed_, reader_}) {
+    Sender sender{.requester = {caller}};
+    dispatcher.Authenticate(&sender);
+    Operation read{*kv::TransactionRequest(gets)};
+    read.turn = kv::Extension::Reserve::kWait;
+    Dispatcher::Batch batch;
+    EXPECT_FALSE(dispatcher.Add(sender, std::move(read), &batch));
+    dispatcher.Submit(&batch);
+    EXPECT_EQ(reserves, caller == writer_) << caller->name;
+  }
 }
 
 TEST_F(AccessTest, OnlyServersSayWhoHasAsked) {
