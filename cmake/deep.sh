@@ -127,7 +127,7 @@ command_deep() {
         fuzz | production) install_packages "$part" ;;
         lint) install_packages lint tidy ;;
         systems) install_packages try_package ;;
-        long) install_packages redis_clients kubernetes image; conda_tool seaweedfs weed ;;
+        long) install_packages redis_clients kubernetes image systemd; conda_tool seaweedfs weed ;;
       esac
     done
   fi

@@ -37,6 +37,8 @@ declare -Ar PACKAGES=(
   [kubernetes]='iproute2 python3-yaml'
   # For the long test of the container image; and docker-compose, from conda-forge.
   [image]='podman debootstrap'
+  # For the long test of the units under systemd.
+  [systemd]='qemu-system-x86 systemd cpio'
   [bench]='python3 valgrind'
   # For the benchmarks beside other systems; and Valkey, from conda-forge.
   [compare]='python3 iproute2 e2fsprogs etcd-client redis-tools'

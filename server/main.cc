@@ -29,13 +29,16 @@
 #include "server/config/configuration.h"
 #include "server/config/memory_defaults.h"
 #include "server/config/settings.h"
+#include "server/config/yaml_values.h"
 #include "server/join/data_directory.h"
 #include "server/join/encryption.h"
 #include "server/join/first_start.h"
 #include "server/log/logging.h"
 #include "server/log/standard_streams.h"
 #include "server/node/node.h"
+#include "server/os/bind_address.h"
 #include "server/os/open_files.h"
+#include "server/os/process_end.h"
 #include "server/os/service_manager.h"
 #include "server/os/signal_watcher.h"
 #include "server/rpc/supervisor_client.h"
@@ -47,6 +50,8 @@ namespace kv739::server {
 namespace {
 
 constexpr int kExitSecondSignal = 130;
+// Names the host of a server whose address does not, such as a pod's node.
+constexpr char kMachineVariable[] = "KV739_MACHINE";
 
 int Complain(const absl::Status& status, ExitCode code) {
   PrintError(absl::StrCat("kv739d: ", status.message(), "\n"));
@@ -135,24 +140,45 @@ class StopSwitch {
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
-// A server whose ballast is used up comes back when there is room: whoever
-// makes room need not know that it has to be started. For one that has data;
-// false when it is asked to stop first. The log and the service manager hear of
-// it for as long as it takes, or the latter would end the server.
-bool WaitForRoom(const std::string& data, const absl::Status& why,
-                 const Notification* stop,
-                 http_frontend::StartupProbes* probes) {
-  const std::string waiting = absl::StrCat("waiting for free disk space in ",
-                                           data, ": ", why.message());
-  TellServiceManagerToWait(waiting, absl::Seconds(30));
-  probes->SetReason(waiting);
+// The log and the service manager hear of a wait for as long as it takes, or
+// the latter would end the server.
+void ReportWait(const std::string& waiting, absl::Duration until_next) {
+  TellServiceManagerToWait(waiting, until_next);
   static LogLimit limit(60);
+  static std::string logged;
   uint64_t left_out = 0;
-  if (limit.Admit(&left_out)) LogWarn(EventType::kServer, waiting);
-  if (stop->WaitForNotificationWithTimeout(absl::Seconds(3))) return false;
-  // As long as a start may take that has not waited.
-  TellServiceManagerToWait("loading data", absl::Minutes(10));
-  return true;
+  // The numbers at the end of a reason change all the time.
+  const std::string kind =
+      waiting.substr(0, waiting.find_first_of("0123456789"));
+  if (limit.Admit(&left_out) || kind != logged)
+    LogWarn(EventType::kServer, waiting);
+  logged = kind;
+}
+
+// What a start that has failed can wait for; empty: nothing. A server comes
+// back when there is room, or its address or disk appears: whoever repairs that
+// need not know that it has to be started. A first start fails instead, because
+// its operator is still there.
+std::string WhyStartWaits(const absl::Status& status,
+                          const Configuration& found) {
+  const std::string& data = found.data.text;
+  const bool has_data = DataDirectory::HasIdentity(data).value_or(false);
+  if (absl::IsResourceExhausted(status) && has_data) {
+    return absl::StrCat("waiting for free disk space in ", data, ": ",
+                        status.message());
+  }
+  const bool may_have_data = has_data || found.settings.cluster_exists ||
+                             ExitCodeOf(status) == kExitDirectory;
+  return IsPassing(status) && may_have_data
+             ? absl::StrCat("waiting to start: ", status.message())
+             : "";
+}
+
+// Longer than members take to call a peer that they have lost.
+absl::Duration ListenTime(const Configuration& found) {
+  const bool is_local = std::ranges::all_of(
+      found.cluster->servers, MeansLoopback, &kv::ServerLine::address);
+  return is_local || found.discover ? absl::ZeroDuration() : absl::Seconds(4);
 }
 
 int RunNode(const CommandLine& line, const Configuration& found,
@@ -207,6 +233,8 @@ int RunNode(const CommandLine& line, const Configuration& found,
   config.membership.keys = *keys;
   config.membership.join = line.join;
   config.membership.new_cluster = line.new_cluster;
+  config.membership.cluster_exists = settings.cluster_exists;
+  config.membership.listen_time = ListenTime(found);
   config.membership.metrics_port = line.metrics_port;
   config.membership.http_port = line.http_port;
   if (found.discover) {
@@ -215,6 +243,12 @@ int RunNode(const CommandLine& line, const Configuration& found,
   config.membership.cancel = stop.asked();
   config.also_listen = found.also_listen.text;
   config.zone = found.zone.text;
+  if (const char* machine = std::getenv(kMachineVariable)) {
+    config.machine = machine;
+  }
+  if (absl::Status s = kv::CheckMachine(config.machine); !s.ok()) {
+    return Complain(InvalidAt(kMachineVariable, s.message()), kExitUsage);
+  }
   config.settings = settings;
   config.memory = memory;
   config.probes = &probes;
@@ -235,12 +269,16 @@ int RunNode(const CommandLine& line, const Configuration& found,
       });
   if (!watcher.ok()) return Complain(watcher.status(), kExitFailure);
   auto started = Node::Start(config);
-  while (absl::IsResourceExhausted(started.status()) &&
-         DataDirectory::HasIdentity(data).value_or(false)) {
-    if (!WaitForRoom(data, started.status(), stop.asked(), &probes)) {
+  for (std::string why;
+       !(why = WhyStartWaits(started.status(), found)).empty();) {
+    ReportWait(why, absl::Seconds(30));
+    probes.SetReason(why);
+    if (stop.asked()->WaitForNotificationWithTimeout(absl::Seconds(3))) {
       LogInfo(EventType::kServer, "server stopped gracefully during startup");
       return kExitStopped;
     }
+    // As long as a start may take that has not waited.
+    TellServiceManagerToWait("loading data", absl::Minutes(10));
     started = Node::Start(config);
   }
   if (absl::IsCancelled(started.status())) {
@@ -258,6 +296,9 @@ int RunNode(const CommandLine& line, const Configuration& found,
   stop.Attach(node.get());
   if (std::getenv("NOTIFY_SOCKET") != nullptr) node->AwaitReadiness();
   const ExitCode code = node->WaitUntilStopped();
+  if (node->must_restart() && !stop.asked()->HasBeenNotified()) {
+    StartAfresh(absl::UnavailableError("the server's name has a new address"));
+  }
   if (!settings.idle_when_removed || !node->removed() ||
       stop.asked()->HasBeenNotified()) {
     return code;
@@ -312,14 +353,29 @@ absl::StatusOr<Configuration> Configure(const CommandLine& line) {
       resumed->cluster->servers.size() >= kv::kMinClusterServers) {
     return found;
   }
-  if (resumed->self &&
-      DataDirectory::HasIdentity(resumed->data.text).value_or(false)) {
+  if (!resumed->obstacle.empty() ||
+      (resumed->self &&
+       DataDirectory::HasIdentity(resumed->data.text).value_or(false))) {
     return resumed;
   }
   return absl::InvalidArgumentError(
       absl::StrCat(found.status().message(),
                    ". To run one server, use `kv739d --single`; to add this "
                    "server to a running one, use --join"));
+}
+
+// Returns false if the process is asked to stop instead.
+bool PauseBeforeStart() {
+  sigset_t stops;
+  sigemptyset(&stops);
+  sigaddset(&stops, SIGINT);
+  sigaddset(&stops, SIGTERM);
+  sigset_t before;
+  ::pthread_sigmask(SIG_BLOCK, &stops, &before);
+  const timespec pause = {.tv_sec = 1};
+  const bool is_stopped = ::sigtimedwait(&stops, nullptr, &pause) > 0;
+  ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  return !is_stopped;
 }
 
 int Main(int argc, const char* const* argv) {
@@ -341,7 +397,19 @@ int Main(int argc, const char* const* argv) {
     line->listen = name;
   }
   auto found = Configure(*line);
+  // The files can be checked on any host.
+  const bool runs = line->action != CommandLine::Action::kPrintSettings;
+  for (std::string why;
+       runs && found.ok() && !(why = WhyHostWaits(*line, *found)).empty();) {
+    // Each name may take the resolver's whole timeout.
+    ReportWait(why, absl::Minutes(10));
+    if (!PauseBeforeStart()) return kExitStopped;
+    found = Configure(*line);
+  }
   if (!found.ok()) return Complain(found.status(), kExitUsage);
+  if (runs && !found->obstacle.empty()) {
+    return Complain(absl::InvalidArgumentError(found->obstacle), kExitUsage);
+  }
   const MemoryBudget memory = MemoryOfServer(*found);
   FitDefaultsTo(memory, &*found);
   // Printed settings may be used again, so they keep tls.mode as it was given.
@@ -349,6 +417,10 @@ int Main(int argc, const char* const* argv) {
   found = ChooseSecurity(*line, getenv, *std::move(found));
   if (!found.ok()) return Complain(found.status(), kExitUsage);
   if (line->action == CommandLine::Action::kPrintSettings) return Print(given);
+  if (line->action == CommandLine::Action::kRunSupervisor ||
+      line->listen == kListenAuto) {
+    LinkMovedDirectories(*line, *found);
+  }
   if (line->action != CommandLine::Action::kRunSupervisor) {
     const absl::Status status = FindDataRoot(&*line, &*found);
     if (!status.ok()) return Complain(status, kExitUsage);

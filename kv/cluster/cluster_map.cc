@@ -48,6 +48,12 @@ bool GroupInfo::Concerns(raft::NodeId node) const {
          std::binary_search(withdrawn.begin(), withdrawn.end(), node);
 }
 
+bool ClusterMap::IsReplaced(raft::NodeId id) const {
+  const NodeInfo* const node = FindNode(id);
+  return node != nullptr && node->state == NodeState::kLeft &&
+         FindNode(node->address)->state != NodeState::kLeft;
+}
+
 const GroupInfo* ClusterMap::FindGroup(raft::GroupId id) const {
   const auto it = std::lower_bound(
       groups.begin(), groups.end(), id,

@@ -44,6 +44,12 @@ struct NodeInfo {
   std::string zone = {};
   // Of the server's line in its cluster file. 0: none is given.
   uint16_t resp_port = 0;
+  // The host that the server has reported, where its name does not tell that.
+  std::string machine = {};
+  // Servers with the same one fail together.
+  const std::string& Host() const {
+    return machine.empty() ? address.host : machine;
+  }
   bool operator==(const NodeInfo&) const = default;
 };
 
@@ -181,7 +187,8 @@ struct ClusterMap {
   // False in a new cluster, and in one of an older release, until group 0 has
   // raised the level. See docs/internals/identity.md, "Opening a cluster".
   bool opened() const { return feature_level >= kOldestLevel; }
-  // Whether it can hold Redis ports, keep_spares and revocations.
+  // Whether it can hold Redis ports, machines, keep_spares and revocations, and
+  // members can change their addresses.
   bool stores_files() const { return feature_level >= 15; }
   // Earlier releases drew the generation only when all servers were connected.
   bool AllServersHaveRun() const {
@@ -191,6 +198,8 @@ struct ClusterMap {
   const NodeInfo* FindNode(raft::NodeId id) const;
   // The one that has the address now: a node that has left gives it up.
   const NodeInfo* FindNode(const Address& address) const;
+  // Whether the node has left, and another member has its address.
+  bool IsReplaced(raft::NodeId id) const;
   const GroupInfo* FindGroup(raft::GroupId id) const;
   const AccessToken* FindToken(absl::string_view hash) const;
   const SlotMove* FindMove(uint64_t id) const;  // null: ended, or never begun

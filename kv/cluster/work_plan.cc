@@ -159,7 +159,7 @@ std::optional<raft::GroupId> NeedsMoreLeaders(
   if (map.groups_per_five != 1) return std::nullopt;
   std::set<std::string> hosts;
   for (const auto& [id, places] : map.Places()) {
-    if (!hosts.insert(map.FindNode(id)->address.host).second) {
+    if (!hosts.insert(map.FindNode(id)->Host()).second) {
       return std::nullopt;
     }
   }

@@ -80,7 +80,7 @@ size_t VotersInSameZone(absl::Span<const NodeInfo> nodes,
     return voters.size() + absl::c_count_if(nodes, [&](const NodeInfo& node) {
              return own != nodes.end() &&
                     absl::c_linear_search(voters, node.id) &&
-                    node.address.host == own->address.host;
+                    node.Host() == own->Host();
            });
   }
   return absl::c_count_if(
@@ -110,7 +110,7 @@ size_t HostsWithoutZones(const ClusterMap& map) {
   for (const NodeInfo& node : map.nodes) {
     if (node.state == NodeState::kLeft) continue;
     if (!node.zone.empty()) return 0;
-    hosts.insert(node.address.host);
+    hosts.insert(node.Host());
   }
   return hosts.size();
 }
@@ -120,7 +120,7 @@ std::optional<size_t> GroupsAtHostRisk(const ClusterMap& map,
   if (HostsWithoutZones(map) < 2) return std::nullopt;
   absl::flat_hash_set<raft::NodeId> there;
   for (const NodeInfo& node : map.nodes) {
-    if (node.address.host == host) there.insert(node.id);
+    if (node.Host() == host) there.insert(node.id);
   }
   return absl::c_count_if(map.groups, [&](const GroupInfo& group) {
     const size_t on_host = absl::c_count_if(

@@ -42,6 +42,10 @@ constexpr auto kRaise = [](auto& c) {
 constexpr auto kForm = [](auto& c) {
   return Seq(c.id, Fixed(c.seed), NodeList(c.target));
 };
+constexpr auto kAddress = [](auto& c) {
+  return Seq(Fixed(c.node), c.address.host, c.address.port, c.metrics_port,
+             c.http_port);
+};
 constexpr auto kNothing = [](auto& /*change*/) { return Seq(); };
 
 // The tags are on disk and on the wire.
@@ -85,8 +89,9 @@ constexpr auto kChange = [](auto& change) {
     Case<SetZone>(25, [](auto& c) { return Seq(Fixed(c.node), c.zone); }),
     Case<SetLeaderZone>(26, [](auto& c) { return Seq(c.zone); }),
     Case<ExchangeNodes>(27, [](auto& c) { return Seq(Fixed(c.first), Fixed(c.second), c.epoch); }),
-    Case<SetAddress>(28, [](auto& c) {
-      return Seq(Fixed(c.node), c.address.host, c.address.port, c.metrics_port, c.http_port); }),
+    Case<SetAddress>(28, kAddress, [](auto& c) { return c.from == Address(); }),
+    Case<SetAddress>(41, [](auto& c) { return Seq(kAddress(c), c.from.host, c.from.port); }),
+    Case<SetMachine>(42, [](auto& c) { return Seq(Fixed(c.node), c.machine); }),
     Case<AddNamespace>(29, kOneField),
     Case<ChangeNamespace>(30, kOneField),
     Case<RemoveNamespace>(31, kOneField),

@@ -231,6 +231,12 @@ struct SetRespPort {
   raft::NodeId node;
   uint16_t port = 0;
 };
+// Rejected: an unknown node, or one that has left; what CheckMachine() rejects.
+struct SetMachine {
+  raft::NodeId node;
+  std::string machine;  // empty: its address tells
+};
+absl::Status CheckMachine(absl::string_view machine);
 // Rejected: more than kMaxKeptSpares.
 struct SetKeptSpares {
   uint32_t count = 0;
@@ -252,14 +258,15 @@ struct ExchangeNodes {
   raft::NodeId second;
   uint64_t epoch = 0;
 };
-// Gives the only server of a cluster another address and other ports.
-// Rejected: an unknown node; a cluster with another node that has not
-// left.
+// Gives a server another address and other ports.
+// Rejected: an unknown node; the address of another member; a node that is not
+// at `from`; without `from`, a cluster with another node that has not left.
 struct SetAddress {
   raft::NodeId node;
   Address address;
   uint16_t metrics_port = 0;
   uint16_t http_port = 0;
+  Address from = {};
 };
 
 // Sets ClusterMap::spread_over_hosts.
@@ -311,7 +318,7 @@ using DirectoryChange =
                  ChangeRecovery, SetZone, SetLeaderZone, ExchangeNodes,
                  SetAddress, AddNamespace, ChangeNamespace, RemoveNamespace,
                  MarkNamespace, SpreadOverHosts, SetGroupSize, NoteAllHaveRun,
-                 SetRespPort, SetKeptSpares, AddRevocations>;
+                 SetRespPort, SetKeptSpares, AddRevocations, SetMachine>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/field_codec.h"
@@ -123,6 +124,10 @@ auto MapBody(uint8_t format, auto& map) {
     return std::ranges::all_of(map.nodes,
                                [io](auto& n) { return io(n.resp_port); });
   };
+  auto machines = [&map](auto io) {
+    return std::ranges::all_of(map.nodes,
+                               [io](auto& n) { return io(n.machine); });
+  };
   // They are last, and left out if there are none.
   auto tokens = [&map](auto io) {
     return !io.More(!map.tokens.empty()) ||
@@ -145,6 +150,7 @@ auto MapBody(uint8_t format, auto& map) {
       If(format >= kFilesMapFormat, map.has_unseen_servers,
          std::move(resp_ports), AtMost(map.keep_spares, kMaxKeptSpares),
          List(map.revocations, kOneField, kMaxRevocations)),
+      If(format >= kFilesMapFormat, std::move(machines)),
       If(format >= kMovesMapFormat, std::move(tokens)));
 }
 
@@ -174,7 +180,9 @@ uint32_t LevelToRead(const ClusterMap& map) {
 uint8_t FormatOf(const ClusterMap& map) {
   if (map.has_unseen_servers || map.keep_spares > 0 ||
       !map.revocations.empty() ||
-      std::ranges::any_of(map.nodes, &NodeInfo::resp_port)) {
+      std::ranges::any_of(map.nodes, [](const NodeInfo& node) {
+        return node.resp_port != 0 || !node.machine.empty();
+      })) {
     return kFilesMapFormat;
   }
   if (map.restore.standby != Standby()) return kStandbyMapFormat;
@@ -324,7 +332,19 @@ absl::Status CheckNode(const NodeInfo& node) {
   if (!(*address == node.address)) {
     return absl::InvalidArgumentError("an address is not in canonical form");
   }
-  return CheckZone(node.zone);
+  const absl::Status machine = CheckMachine(node.machine);
+  return machine.ok() ? CheckZone(node.zone) : machine;
+}
+
+absl::Status CheckMachine(absl::string_view machine) {
+  constexpr size_t kMaxBytes = 253;  // of a name in DNS
+  if (machine.size() <= kMaxBytes &&
+      std::ranges::all_of(machine, absl::ascii_isgraph)) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat("a machine's name has at most ", kMaxBytes,
+                   " printable ASCII characters, and no spaces"));
 }
 
 absl::Status CheckToken(const AccessToken& token) {

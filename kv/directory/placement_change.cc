@@ -31,6 +31,13 @@ absl::Status ApplyPlacementChange(const SetRespPort& change, ClusterMap* map) {
   return node.status();
 }
 
+absl::Status ApplyPlacementChange(const SetMachine& change, ClusterMap* map) {
+  const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
+  if (!node.ok()) return node.status();
+  (*node)->machine = change.machine;
+  return CheckMachine(change.machine);
+}
+
 absl::Status ApplyPlacementChange(const SetKeptSpares& change,
                                   ClusterMap* map) {
   if (change.count > kMaxKeptSpares) {
@@ -86,11 +93,18 @@ absl::Status ApplyPlacementChange(const ExchangeNodes& change,
 absl::Status ApplyPlacementChange(const SetAddress& change, ClusterMap* map) {
   const absl::StatusOr<NodeInfo*> node = FindPresentNode(map, change.node);
   if (!node.ok()) return node.status();
+  const bool is_move = change.from != Address();
+  if (is_move && (*node)->address != change.from) {
+    return absl::AbortedError(
+        absl::StrCat("the server is no longer at ", change.from.ToString()));
+  }
   for (const NodeInfo& other : map->nodes) {
     if (other.id == change.node || other.state == NodeState::kLeft) continue;
-    return absl::FailedPreconditionError(
-        "only a single server can change its address; in a larger cluster, "
-        "replace the server instead");
+    if (!is_move) return absl::FailedPreconditionError("it is not alone");
+    if (other.address == change.address) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "another member has the address ", change.address.ToString()));
+    }
   }
   (*node)->address = change.address;
   (*node)->metrics_port = change.metrics_port;

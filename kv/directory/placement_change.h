@@ -12,6 +12,7 @@ namespace kv739::kv {
 // After an error, `map` must be discarded.
 absl::Status ApplyPlacementChange(const SetZone& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetRespPort& change, ClusterMap* map);
+absl::Status ApplyPlacementChange(const SetMachine& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetKeptSpares& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const SetLeaderZone& change, ClusterMap* map);
 absl::Status ApplyPlacementChange(const ExchangeNodes& change, ClusterMap* map);

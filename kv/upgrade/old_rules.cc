@@ -20,20 +20,23 @@ uint32_t LowestLevelOf(const ClusterMap& map, const DirectoryChange& change) {
   if (const auto* resize = std::get_if<SetGroupSize>(&change)) {
     return resize->size == map.group_size ? 0 : 14;
   }
+  if (const auto* move = std::get_if<SetAddress>(&change)) {
+    return move->from == Address() ? 7 : 15;
+  }
   if (IsOneOf<StartMove, FormGroup, AddSiblings, DrainGroup, SetBalancing,
               SetToken>(change)) {
     return 1;
   }
   if (IsOneOf<RemoveNodes>(change)) return 3;
   if (IsOneOf<ChangeRestore, ChangeRecovery>(change)) return 6;
-  if (IsOneOf<SetZone, SetLeaderZone, ExchangeNodes, SetAddress>(change)) {
-    return 7;
-  }
+  if (IsOneOf<SetZone, SetLeaderZone, ExchangeNodes>(change)) return 7;
   if (IsOneOf<AddNamespace, ChangeNamespace, RemoveNamespace, MarkNamespace>(
           change)) {
     return 8;
   }
-  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations>(change)) return 15;
+  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations, SetMachine>(change)) {
+    return 15;
+  }
   return IsOneOf<ChangeStandby, SpreadOverHosts>(change) ? 14 : 0;
 }
 

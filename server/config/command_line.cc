@@ -149,8 +149,9 @@ std::unique_ptr<CLI::App> MakeApp(Flags* flags) {
       ->option_text("ZONE");
   app->add_flag("--new-cluster", flags->line.new_cluster,
                 "With an empty data directory, start without waiting for "
-                "servers that do not respond. Use it only if they never ran or "
-                "are permanently lost: data that only they hold is lost.");
+                "servers that do not respond, and even if members of a cluster "
+                "call. Use it only if they never ran or are permanently lost: "
+                "data that only they hold is lost.");
   app->add_flag("--insecure", flags->line.insecure,
                 "Run without TLS and credentials, as with tls.mode: off. "
                 "Everybody who can reach the server may do everything.");

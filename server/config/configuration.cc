@@ -124,8 +124,11 @@ class Loader {
     if (self.name.text == kListenAuto && !found_.cluster) {
       if (absl::Status s = FindPeerOnThisHost(peers); !s.ok()) return s;
     } else if (self.name.text == kListenAuto) {
-      if (absl::Status s = FindOnThisHost(); !s.ok()) return s;
-      if (self.name.text == kListenAuto) return absl::OkStatus();
+      FindOnThisHost();
+    }
+    if (self.name.text == kListenAuto) {
+      found_.data = file_.data;
+      return absl::OkStatus();
     }
     const bool named = !peers.empty() || found_.cluster;
     if (line_.action == CommandLine::Action::kPrintSettings &&
@@ -183,8 +186,8 @@ class Loader {
   }
 
   // Puts the one server of this host in the place of `auto`, which stays for
-  // several.
-  absl::Status FindOnThisHost() {
+  // several or none.
+  void FindOnThisHost() {
     std::vector<std::string> here;
     std::vector<std::string> all;
     for (const kv::ServerLine& server : found_.cluster->servers) {
@@ -193,16 +196,10 @@ class Loader {
     }
     Said& name = file_.self.name;
     if (here.empty()) {
-      absl::Status none = NoneOnThisHost(line_.cluster, all);
-      // The files can be checked on any host.
-      if (line_.action != CommandLine::Action::kPrintSettings) return none;
-      found_.obstacle = std::string(none.message());
+      NoteNoneOnThisHost(line_.cluster, all);
     } else if (here.size() == 1) {
       name = {here.front(), absl::StrCat(name.place, " ", kListenAuto)};
-    } else {
-      found_.data = file_.data;
     }
-    return absl::OkStatus();
   }
 
   // Resolves `auto` without a cluster file, which running several servers in
@@ -219,7 +216,10 @@ class Loader {
       all.push_back(peer.address.ToString());
       if (IsLocalHost(peer.address.host)) here.push_back(all.back());
     }
-    if (here.empty()) return NoneOnThisHost(file_.peers.place, all);
+    if (here.empty()) {
+      NoteNoneOnThisHost(file_.peers.place, all);
+      return absl::OkStatus();
+    }
     if (here.size() > 1) {
       return InvalidAt(
           self.name.place,
@@ -231,15 +231,18 @@ class Loader {
     return absl::OkStatus();
   }
 
-  absl::Status NoneOnThisHost(const std::string& list,
-                              const std::vector<std::string>& all) const {
-    return InvalidAt(
+  // That is no error here: the name or the address may still come.
+  void NoteNoneOnThisHost(const std::string& list,
+                          const std::vector<std::string>& all) {
+    const absl::Status none = InvalidAt(
         file_.self.name.place,
         absl::StrCat(
             "no server of ", list, " has an address of ",
             "this host: ", absl::StrJoin(all, ", "),
-            ". Behind NAT and in containers, select the server with --listen "
-            "HOST:PORT and set its listen address with --bind"));
+            ". Check DNS and the host's addresses. Behind NAT and in "
+            "containers, select the server with --listen HOST:PORT and set its "
+            "listen address with --bind"));
+    found_.obstacle = std::string(none.message());
   }
 
   absl::Status NobodyNamed() const {
@@ -452,7 +455,9 @@ class Loader {
   }
 
   absl::Status CheckReplicationFactor() {
-    if (line_.replication_factor.empty()) return absl::OkStatus();
+    if (line_.replication_factor.empty() || !found_.obstacle.empty()) {
+      return absl::OkStatus();
+    }
     constexpr const char* kFlag = "--replication-factor";
     if (!found_.cluster)
       return InvalidAt(kFlag, "requires --peers or --cluster");

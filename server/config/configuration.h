@@ -41,7 +41,7 @@ struct Configuration {
     bool also_listen = false;
     bool http = false;
   } hostless;
-  std::string obstacle;  // for --print-settings: why `self` is not known
+  std::string obstacle;  // why --listen auto has found no server here
   // No peers are configured, and `cluster` has only this server.
   bool single = false;
   std::vector<std::string> notices;  // for the server log

@@ -21,7 +21,8 @@ absl::StatusOr<Said> FindOwnZone(const CommandLine& line,
                                  const char* variable) {
   Said zone = ZoneInClusterFile(found);
   if (!line.zone.empty()) {
-    if (!found.self && line.action == CommandLine::Action::kRunNode) {
+    if (!found.self && found.obstacle.empty() &&
+        line.action == CommandLine::Action::kRunNode) {
       return InvalidAt("--zone",
                        "cannot be used to start several servers; set zone= "
                        "in the cluster file instead");

@@ -55,6 +55,7 @@ struct Settings {
   uint64_t snapshot_trailing_entries = 5'000;
   uint64_t snapshot_send_bytes_per_s = 128 << 20;
   // membership:
+  bool cluster_exists = false;
   uint64_t replace_after_s = 300;
   uint64_t candidate_timeout_s = 60;
   uint64_t audit_interval_s = 300;

@@ -87,6 +87,10 @@ std::vector<Setting> MakeTable() {
      "Maximum bytes per second of snapshots that this server sends, for all\n"
      "groups combined. 0: unlimited."},
 
+    {"membership", "cluster_exists", BoolSetting{&S::cluster_exists},
+     "Set this once the cluster runs. A server with an empty data directory then\n"
+     "never creates a cluster, but waits for its disk or for the other servers.\n"
+     "--new-cluster overrides it."},
     {"membership", "replace_after_s", Number(&S::replace_after_s, Unit::kSeconds, 0, 2'592'000),
      "A server that is unreachable for longer than this is replaced by a spare in\n"
      "each of its groups. 0: never."},

@@ -106,7 +106,7 @@ class RpcServer {
   // What it listens on: "10.0.0.1:4711", ...
   const std::vector<std::string>& listening() const { return listening_; }
   // Drops everything until Start().
-  Transport* transport() { return transport_.get(); }
+  TcpTransport* transport() { return transport_.get(); }
   // On the peers' thread; rings while this server is not shut down.
   std::unique_ptr<WakeTimer> MakeTimer(std::function<void()> wake) {
     return MakePollerTimer(poller_.get(), std::move(wake));

@@ -135,7 +135,12 @@ void Loop::Retire(Replica* replica, Turn& turn) {
   retired_[group] = std::move(*it);
   replicas_.erase(it);
   // This server is about to stop, and may have the only copy of some writes.
-  if (parts_.maps->Get()->recovery.order.IsLost(options_.self)) return;
+  // The data of a replacement may be hidden below the mount of this disk.
+  const MapHolder::Map map = parts_.maps->Get();
+  if (map->recovery.order.IsLost(options_.self) ||
+      map->IsReplaced(options_.self)) {
+    return;
+  }
 
   // Whatever it has under way in the log is done before this.
   hard_states_[group] = replica->hard_state();

@@ -113,6 +113,11 @@ absl::StatusOr<bool> Exists(const std::string& path) {
   return FileError("cannot stat", path, errno);
 }
 
+bool LeadsNowhere(const std::string& path) {
+  return Exists(path).value_or(false) && ::access(path.c_str(), F_OK) != 0 &&
+         errno == ENOENT;
+}
+
 // What file systems and filers put into directories by themselves. None of it
 // is anybody's data.
 constexpr std::array<absl::string_view, 6> kOfTheFileSystem = {
@@ -160,6 +165,11 @@ class PosixDataDirectory : public DataDirectory {
       : path_(std::move(path)), keys_(std::move(keys)) {}
 
   absl::Status Open() {
+    if (LeadsNowhere(path_)) {
+      return AsPassing(absl::FailedPreconditionError(absl::StrCat(
+          "the data directory ", path_,
+          " is a link that leads nowhere (is its disk mounted?)")));
+    }
     if (absl::Status s = MakeDirectories(path_); !s.ok()) return s;
     // Once before anything is created, and again when nobody else can.
     if (absl::Status s = CheckNew(path_); !s.ok()) return s;
@@ -332,12 +342,14 @@ class PosixDataDirectory : public DataDirectory {
   absl::Status CheckFilled(const std::string& dir) const {
     const auto name = FirstName(dir);
     if (name.ok() && !name->empty()) return absl::OkStatus();
-    return absl::DataLossError(absl::StrCat(
+    const bool unmounted = name.ok() || LeadsNowhere(dir);
+    const absl::Status lost = absl::DataLossError(absl::StrCat(
         dir, name.ok() ? " is empty" : " cannot be read",
         " although this server has run before (",
-        name.ok() ? "is its disk mounted?" : name.status().message(),
+        unmounted ? "is its disk mounted?" : name.status().message(),
         "). Restore it, or remove this server from its groups and add it again "
         "with an empty data directory"));
+    return unmounted ? AsPassing(lost) : lost;
   }
 
   absl::Status OpenIdentity() {

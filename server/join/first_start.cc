@@ -176,6 +176,14 @@ std::string WhyWaitFor(std::vector<std::string> silent,
       ")");
 }
 
+InquiryReply ReplyWhileWaiting(Map map, uint64_t incarnation) {
+  const bool is_member = map->opened();
+  return {.map = std::move(map),
+          .met = is_member,
+          .is_new = !is_member,
+          .incarnation = incarnation};
+}
+
 bool IsRunning(const Asked& asked) {
   return asked.reply.ok() && !asked.reply->is_new;
 }

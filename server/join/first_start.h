@@ -41,7 +41,13 @@ struct InquiryReply {
   bool met_as_another = false;
   uint64_t incarnation = 0;  // see vouching.h
   PeerIncarnations vouched = {};
+  bool connected = false;
 };
+
+// The reply of a server whose start waits. Only a member that is moving has a
+// map that has opened, and it takes nobody for new.
+InquiryReply ReplyWhileWaiting(std::shared_ptr<const kv::ClusterMap> map,
+                               uint64_t incarnation);
 
 struct Asked {
   kv::Address server;

@@ -118,6 +118,9 @@ absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
   std::unique_ptr<Presence> presence;
   InquiryThreads inquiries(questions);
   for (StartEvent event;;) {
+    if (const auto call = presence ? presence->Called() : std::nullopt) {
+      machine->OnCall(*call);
+    }
     StartStep step = machine->Next(MonotonicTime(), std::exchange(event, {}));
     if (step.withdraw) presence.reset();
     if (absl::Status s = WriteFiles(step, directory); !s.ok()) return s;
@@ -145,6 +148,11 @@ absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
       return config.cancel != nullptr && config.cancel->HasBeenNotified();
     };
     if (cancelled()) return StartCancelled();
+    if (!directory->has_identity() &&
+        DataDirectory::HasIdentity(config.data_dir).value_or(false)) {
+      return AsPassing(absl::UnavailableError(
+          absl::StrCat("a disk has been mounted at ", config.data_dir)));
+    }
     if (step.reserve) {
       const auto reserved = directory->ReserveIncarnation();
       if (!reserved.ok()) return WithExit(reserved.status(), kExitDirectory);
@@ -203,7 +211,11 @@ absl::StatusOr<MapHolder::Map> ReadOwnMap(const DataDirectory& directory) {
 
 absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,
                                            const ServerQuestions& questions) {
-  if (config.single) return BeginSingle(config);
+  const bool may_be_called =
+      !config.new_cluster &&
+      (config.cluster_exists || config.listen_time > absl::ZeroDuration()) &&
+      !DataDirectory::HasIdentity(config.data_dir).value_or(true);
+  if (config.single && !may_be_called) return BeginSingle(config);
   auto opened = DataDirectory::Open(config.data_dir, config.keys);
   if (!opened.ok()) return opened.status();
   Membership membership;
@@ -225,7 +237,9 @@ absl::StatusOr<Membership> BeginMembership(const MembershipConfig& config,
                   {questions.addresses_of, IsLocalHost});
   const absl::Status status = Drive(&startup, config, questions, &membership);
   if (!status.ok()) return status;
-  return membership;
+  if (!config.single || membership.joining()) return membership;
+  membership.directory.reset();
+  return BeginSingle(config);
 }
 
 absl::Status Join(const MembershipConfig& config,

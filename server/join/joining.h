@@ -38,6 +38,8 @@ class Presence {
   virtual ~Presence() = default;  // closes it
   // What everybody else is told.
   virtual void Explain(const std::string& why) = 0;
+  // The latest call of a member; one with a map is preferred.
+  virtual std::optional<MemberCall> Called() const { return std::nullopt; }
 };
 
 // Block, up to the timeout. Any thread, several at once.
@@ -61,9 +63,8 @@ struct ServerQuestions {
 // ---- the server that starts ----
 
 struct MembershipConfig : StartOptions {
-  // No peers are configured (single_server.h). With `may_be_member`, the data
-  // directory need not be that of a server that began so.
-  bool single = false;
+  // With `single`: the data directory need not be that of a server that began
+  // so.
   bool may_be_member = false;
   kv::Keyring keys;
   const Notification* cancel = nullptr;  // may be null
@@ -101,6 +102,18 @@ InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,
 // false if one differs.
 bool HandleOffer(MapHolder::Map map, const PeerIncarnations& incarnations,
                  const DataDirectory& own, MapHolder* maps);
+// Whether `offered` is newer than `own`, and gives another address to a member
+// that is connected here. It may come from copies of the members' disks.
+bool MovesConnectedMember(
+    const kv::ClusterMap& offered, const kv::ClusterMap& own,
+    const std::function<bool(raft::NodeId)>& is_connected);
+// The member that an announcement of a move is about; null if it must be
+// ignored. See docs/internals/identity.md, "Changing an address".
+const kv::NodeInfo* FindMovingMember(const kv::ClusterMap& map,
+                                     DataDirectory& own,
+                                     const kv::Address& from,
+                                     const kv::Address& to,
+                                     uint64_t incarnation);
 // UNAVAILABLE while another server with the address of `node` is connected:
 // joining would declare that server lost.
 absl::Status CheckAddressIsFree(

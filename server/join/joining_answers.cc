@@ -1,4 +1,5 @@
 // What a server answers to one that starts, and to one that joins.
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -34,6 +35,34 @@ bool HandleOffer(MapHolder::Map map, const PeerIncarnations& incarnations,
   }
   if (matches) maps->Offer(std::move(map));
   return true;
+}
+
+bool MovesConnectedMember(
+    const kv::ClusterMap& offered, const kv::ClusterMap& own,
+    const std::function<bool(raft::NodeId)>& is_connected) {
+  return offered.epoch > own.epoch &&
+         std::ranges::any_of(own.nodes, [&](const kv::NodeInfo& node) {
+           const kv::NodeInfo* const there = offered.FindNode(node.id);
+           return there != nullptr && there->address != node.address &&
+                  is_connected(node.id);
+         });
+}
+
+const kv::NodeInfo* FindMovingMember(const kv::ClusterMap& map,
+                                     DataDirectory& own,
+                                     const kv::Address& from,
+                                     const kv::Address& to,
+                                     uint64_t incarnation) {
+  const auto member_at = [&map](const kv::Address& address) {
+    const kv::NodeInfo* const node = map.FindNode(address);
+    return node == nullptr || node->state == kv::NodeState::kLeft ? nullptr
+                                                                  : node;
+  };
+  const kv::NodeInfo* const member = member_at(from);
+  return member != nullptr && member_at(to) == nullptr &&
+                 own.CheckPeer(member->id, incarnation).ok()
+             ? member
+             : nullptr;
 }
 
 absl::Status CheckAddressIsFree(

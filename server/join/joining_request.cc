@@ -86,9 +86,9 @@ StartStep JoinRequests::Begin(absl::Time now) {
   pacer_.NoteProgress(now);
   StartStep step;
   // Holding the port shows that no other server of this host has the address,
-  // whose replicas this one would get. With discovery, a map would present this
-  // server as a founder.
-  step.announce = {options_.discovery
+  // whose replicas this one would get. With discovery or after a call, a map
+  // would present this server as a founder.
+  step.announce = {options_.discovery || decision_.was_called
                        ? kv::ClusterMap()
                        : kv::InitialClusterMap(options_.cluster)};
   step.log.push_back(

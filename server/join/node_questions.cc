@@ -1,7 +1,9 @@
 #include "server/join/node_questions.h"
 
+#include <future>
 #include <memory>
 #include <mutex>
+#include <ranges>
 #include <string>
 #include <utility>
 
@@ -48,7 +50,8 @@ absl::StatusOr<InquiryReply> Inquire(
   if (!map.ok()) return map.status();
   return InquiryReply{*std::move(map),     answer->met,
                       answer->is_new,      answer->met_as_another,
-                      answer->incarnation, std::move(answer->vouched)};
+                      answer->incarnation, std::move(answer->vouched),
+                      answer->connected};
 }
 
 absl::StatusOr<JoinReply> AskToJoin(const kv::Address& to,
@@ -97,19 +100,40 @@ void NoteStranger(const kv::Address& address, const kv::ClusterMap& theirs,
                                kv::DescribeStranger(kv::IdentityOf(theirs))));
 }
 
+// `own.address` is that of the start, and the server may have moved since.
+std::string MappedAddress(const Identity& own, const kv::ClusterMap& map) {
+  const kv::NodeInfo* const node = map.FindNode(own.node);
+  return node != nullptr ? node->address.ToString() : own.address;
+}
+
+InquireCall OfferOf(const kv::ClusterMap& map, const DataDirectory& own,
+                    uint64_t process) {
+  return {.address = MappedAddress(own.identity(), map),
+          .incarnation = own.identity().incarnation,
+          .map = kv::EncodeClusterMap(map),
+          .incarnations = own.Incarnations(),
+          .process = process};
+}
+
 // Threads: any.
 class OfferReceiver {
  public:
-  void Receive(const InquireCall& call, const DataDirectory& own,
-               MapHolder* maps, Strangers* strangers) {
+  // Returns whether the caller belongs to this cluster.
+  bool Receive(const InquireCall& call, const DataDirectory& own,
+               const MemberConnections& members, MapHolder* maps,
+               Strangers* strangers) {
     const absl::StatusOr<MapHolder::Map> map = decoder_.Decode(call.map);
     const auto address = kv::Address::Parse(call.address);
-    if (!map.ok() || !address.ok()) return;
-    if (IsOtherCluster(own.identity(), *maps->Get(), **map,
-                       /*met_as_another=*/false) ||
-        !HandleOffer(*map, call.incarnations, own, maps)) {
-      NoteStranger(*address, **map, strangers);
+    if (!map.ok() || !address.ok()) return false;
+    if (!IsOtherCluster(own.identity(), *maps->Get(), **map,
+                        /*met_as_another=*/false)) {
+      if (MovesConnectedMember(**map, *maps->Get(), members.is_connected)) {
+        return false;
+      }
+      if (HandleOffer(*map, call.incarnations, own, maps)) return true;
     }
+    NoteStranger(*address, **map, strangers);
+    return false;
   }
 
  private:
@@ -153,7 +177,7 @@ InquireForMaps(const Identity& own, const MapHolder* maps,
   return [own, maps, data_dir, limit, security = credentials.to_servers](
              const kv::Address& to,
              absl::Duration timeout) -> absl::StatusOr<kv::ClusterMap> {
-    const auto address = kv::Address::Parse(own.address);
+    const auto address = kv::Address::Parse(MappedAddress(own, *maps->Get()));
     if (!address.ok()) return address.status();
     MapDecoder decoder;
     auto answer = Inquire(to, *address, timeout, security.get(), &decoder,
@@ -185,12 +209,7 @@ InquireForMaps(const Identity& own, const MapHolder* maps,
 void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
               const DataDirectory& own, const Credentials& credentials,
               absl::Duration timeout, uint64_t process, Strangers* strangers) {
-  const auto answer = InquireAt(to.ToString(),
-                                {.address = own.identity().address,
-                                 .incarnation = own.identity().incarnation,
-                                 .map = kv::EncodeClusterMap(map),
-                                 .incarnations = own.Incarnations(),
-                                 .process = process},
+  const auto answer = InquireAt(to.ToString(), OfferOf(map, own, process),
                                 timeout, credentials.to_servers.get());
   if (!answer.ok() || answer->is_new) return;
   const absl::StatusOr<kv::ClusterMap> theirs = DecodeMap(answer->map);
@@ -200,25 +219,68 @@ void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
   }
 }
 
+MoveReplies AnnounceMove(const std::vector<kv::Address>& servers,
+                         const kv::Address& address, const kv::ClusterMap& map,
+                         const DataDirectory& own,
+                         const Credentials& credentials, uint64_t process) {
+  constexpr size_t kAtOnce = 32;
+  InquireCall call = OfferOf(map, own, process);
+  call.new_address = address.ToString();
+  MoveReplies replies;
+  for (const auto some : servers | std::views::chunk(kAtOnce)) {
+    std::vector<std::future<absl::StatusOr<InquireAnswer>>> answers;
+    for (const kv::Address& server : some) {
+      answers.push_back(
+          std::async(std::launch::async, [&call, &credentials, &server] {
+            return InquireAt(server.ToString(), call, 2 * kInquireTimeout,
+                             credentials.to_servers.get());
+          }));
+    }
+    for (auto [server, pending] : std::views::zip(some, answers)) {
+      const absl::StatusOr<InquireAnswer> answer = pending.get();
+      if (!answer.ok() || answer->is_new ||
+          answer->cluster_id != map.cluster_id) {
+        continue;
+      }
+      replies.following += answer->follows_move ? 1 : 0;
+      if (!answer->follows_move) replies.objector = server.ToString();
+    }
+  }
+  return replies;
+}
+
 NodeService::Rules AnswerOverTheNetwork(
     MapHolder* maps, DataDirectory* directory, Strangers* strangers,
+    MemberConnections members,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose) {
   NodeService::Rules rules;
-  rules.inquire =
-      [maps, directory, strangers,
-       offers = std::make_shared<OfferReceiver>()](const InquireCall& call) {
-        if (!call.map.empty())
-          offers->Receive(call, *directory, maps, strangers);
-        const InquiryReply reply =
-            HandleInquiry(*maps, *directory, call.address, call.incarnation);
-        return InquireAnswer{reply.map->cluster_id,
-                             kv::EncodeClusterMap(*reply.map),
-                             reply.met,
-                             reply.is_new,
-                             reply.met_as_another,
-                             0,
-                             reply.vouched};
-      };
+  rules.inquire = [maps, directory, strangers, members = std::move(members),
+                   offers = std::make_shared<OfferReceiver>()](
+                      const InquireCall& call) {
+    const bool is_of_cluster =
+        !call.map.empty() &&
+        offers->Receive(call, *directory, members, maps, strangers);
+    const InquiryReply reply =
+        HandleInquiry(*maps, *directory, call.address, call.incarnation);
+    InquireAnswer answer{reply.map->cluster_id,
+                         kv::EncodeClusterMap(*reply.map),
+                         reply.met,
+                         reply.is_new,
+                         reply.met_as_another,
+                         0,
+                         reply.vouched};
+    const auto from = kv::Address::Parse(call.address);
+    if (!from.ok()) return answer;
+    const kv::NodeInfo* node = reply.map->FindNode(*from);
+    answer.connected = node != nullptr && members.is_connected(node->id);
+    const auto to = kv::Address::Parse(call.new_address);
+    if (!is_of_cluster || !to.ok() || call.process == 0) return answer;
+    node =
+        FindMovingMember(*reply.map, *directory, *from, *to, call.incarnation);
+    answer.follows_move =
+        node != nullptr && members.follow_move(node->id, call);
+    return answer;
+  };
   rules.join = [maps, propose = std::move(propose)](
                    const JoinCall& call,
                    absl::AnyInvocable<void(absl::StatusOr<JoinAnswer>)> done) {

@@ -4,8 +4,10 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
+#include "server/join/address_keeper.h"
 #include "server/join/data_directory.h"
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
@@ -35,9 +37,24 @@ void OfferMap(const kv::Address& to, const kv::ClusterMap& map,
               const DataDirectory& own, const Credentials& credentials,
               absl::Duration timeout, uint64_t process, Strangers* strangers);
 
+// Tells `servers` that this one, which `map` has at its old address, is now at
+// `address`. Blocks for their replies.
+MoveReplies AnnounceMove(const std::vector<kv::Address>& servers,
+                         const kv::Address& address, const kv::ClusterMap& map,
+                         const DataDirectory& own,
+                         const Credentials& credentials, uint64_t process);
+
+// What the side that is asked needs of its connections to the members.
+struct MemberConnections {
+  std::function<bool(raft::NodeId)> is_connected;  // true for itself too
+  // See TcpTransport::FollowMove().
+  std::function<bool(raft::NodeId, const InquireCall&)> follow_move;
+};
+
 // The side of the one that is asked. All must outlive the service.
 NodeService::Rules AnswerOverTheNetwork(
     MapHolder* maps, DataDirectory* directory, Strangers* strangers,
+    MemberConnections members,
     std::function<void(const kv::DirectoryChange&, DirectoryDone)> propose);
 
 }  // namespace kv739::server

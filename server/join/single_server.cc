@@ -5,12 +5,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
 #include "kv/cluster/single_server.h"
-#include "server/base/clock.h"
 #include "server/base/device_random.h"
 #include "server/base/identity_file.h"
-#include "server/log/logging.h"
 #include "server/os/exit_code.h"
 
 namespace kv739::server {
@@ -62,9 +59,10 @@ absl::Status AddressIsFixed(const kv::Address& address,
       absl::FailedPreconditionError(absl::StrCat(
           "the data directory belongs to ", address.ToString(), ", not to ",
           wanted.ToString(),
-          ", and the address cannot change because the cluster has other "
-          "servers; start this server with --listen ",
-          address.ToString())),
+          ", and the cluster has other servers; start this server with "
+          "--listen ",
+          address.ToString(),
+          ", or move it with a cluster file in place of --single")),
       kExitDirectory);
 }
 
@@ -133,49 +131,6 @@ bool IsOnlyVoter(const kv::ClusterMap& map, raft::NodeId self) {
   return absl::c_all_of(map.groups, [self](const kv::GroupInfo& group) {
     return group.members.size() == 1 && group.members.front() == self;
   });
-}
-
-absl::StatusOr<bool> AddressKeeper::Step() {
-  const MapHolder::Map map = maps_->Get();
-  const kv::NodeInfo* node = map->FindNode(self_.id);
-  if (node == nullptr) return true;
-  const bool moved = node->address != self_.address;
-  if (!IsAlone(*map, self_.id)) {
-    if (moved) return AddressIsFixed(node->address, self_.address);
-  } else if (moved || node->metrics_port != self_.metrics_port ||
-             node->http_port != self_.http_port) {
-    if (map->opened()) {
-      propose_(kv::SetAddress{self_.id, self_.address, self_.metrics_port,
-                              self_.http_port});
-    }
-    return false;
-  }
-  const std::string& before = directory_->identity().address;
-  const std::string now = self_.address.ToString();
-  if (before == now || saved_.exchange(true)) return true;
-  const absl::Status status = directory_->SaveAddress(now);
-  if (absl::IsResourceExhausted(status)) {
-    saved_ = false;  // the next step tries again
-    return true;
-  }
-  if (!status.ok()) return WithExit(status, kExitDirectory);
-  LogInfo(EventType::kMembership, "this server has moved from ", before, " to ",
-          now);
-  return true;
-}
-
-absl::Status AddressKeeper::Await(const Notification* cancel) {
-  const absl::Time end = MonotonicTime() + absl::Minutes(1);
-  while (MonotonicTime() < end) {
-    const absl::StatusOr<bool> done = Step();
-    if (!done.ok() || *done) return done.status();
-    if (cancel != nullptr && cancel->HasBeenNotified()) return absl::OkStatus();
-    absl::SleepFor(absl::Milliseconds(20));
-  }
-  LogWarn(EventType::kMembership,
-          "the cluster map does not have this server's new address yet; "
-          "retrying in the background");
-  return absl::OkStatus();
 }
 
 }  // namespace kv739::server

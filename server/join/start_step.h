@@ -30,8 +30,16 @@ struct StartOptions {
   bool join = false;
   // If this is set, `cluster` lists only this server.
   std::optional<Discovery> discovery;
-  // Begins without servers of the file that do not respond.
+  // No peers are configured (single_server.h).
+  bool single = false;
+  // Begins without servers of the file that do not respond, and overrides the
+  // next two.
   bool new_cluster = false;
+  // Never creates a cluster.
+  bool cluster_exists = false;
+  // How long it listens for members of an existing cluster before it creates
+  // one.
+  absl::Duration listen_time;
   // The ports of a server that the file does not list. With 0, it takes the
   // next port that no server of its host uses.
   uint16_t metrics_port = 0;
@@ -53,7 +61,8 @@ struct StartDecision {
   // The map that the cluster began with, reduced to the groups that still
   // concern this server. A new data directory gets these replicas.
   kv::ClusterMap first;
-  kv::NodeInfo self;  // with the ports that it is to use
+  kv::NodeInfo self;        // with the ports that it is to use
+  bool was_called = false;  // by a cluster of which its file names no server
 
   bool joining() const { return kind == Kind::kJoin; }
 };
@@ -115,11 +124,19 @@ using StartEvent =
     std::variant<std::monostate, ReservedIncarnation, kv::DnsAnswer,
                  absl::StatusOr<JoinReply>, InquiryResult>;
 
+// A member of an existing cluster has called the port of a waiting server.
+struct MemberCall {
+  std::string host;
+  std::shared_ptr<const kv::ClusterMap> map;  // null if it has offered none
+};
+
 class StartMachine {
  public:
   virtual ~StartMachine() = default;
   // Must not be called after the step with the decision. `now` is monotonic.
   virtual StartStep Next(absl::Time now, StartEvent event) = 0;
+  // Counts for the next steps. The same call may be reported again.
+  virtual void OnCall(const MemberCall& /*call*/) {}
 };
 
 }  // namespace kv739::server

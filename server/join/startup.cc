@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/cluster/single_server.h"
 #include "raft/planted.h"
+#include "server/join/address_keeper.h"
 #include "server/join/single_server.h"
 #include "server/membership/map_file.h"
 #include "server/os/bind_address.h"
@@ -20,6 +21,8 @@ constexpr uint16_t kFirstHttpPort = 8080;
 // Servers that start together find each other within this time, so even those
 // that a start can do without are waited for this long.
 constexpr absl::Duration kFirstStartPatience = absl::Seconds(3);
+// Longer than it takes to notice that a peer has lost its power.
+constexpr absl::Duration kOldProcessPatience = absl::Seconds(20);
 // A server that only joins needs just one running server. Inquiring at all
 // addresses in DNS would take a number of handshakes quadratic in the pods.
 constexpr size_t kInquiriesOfJoiner = 2;
@@ -74,6 +77,12 @@ std::string SingleServerAdvice(const kv::ClusterFile& file) {
           : absl::StrCat("; a single server accepts other hosts only after "
                          "`kv739d --single --listen ",
                          server, "`"));
+}
+
+bool IsOfOneCluster(const kv::ClusterMap& own, const kv::ClusterMap& theirs) {
+  return theirs.cluster_id == own.cluster_id &&
+         (theirs.generation == own.generation ||
+          theirs.recovery.Succeeds(own.generation));
 }
 
 // The first of `base`, ... that no server of the host uses, counting from the
@@ -142,10 +151,26 @@ StartStep Startup::Next(absl::Time now, StartEvent event) {
       case State::kClusterMap:
         OnClusterMap();
         break;
+      case State::kMembers:
+        OnMembers();
+        break;
     }
   }
   if (!step_.decision) step_.inquiries = inquiries_.Take();
+  if (state_ == State::kMembers) {
+    for (Inquiry& inquiry : step_.inquiries) inquiry.own = SavedAddress();
+  }
   return std::exchange(step_, {});
+}
+
+void Startup::OnCall(const MemberCall& call) {
+  const bool listens =
+      options_.cluster_exists || options_.listen_time > absl::ZeroDuration();
+  if (!listens || (call_ && (call_->map != nullptr || call.map == nullptr))) {
+    return;
+  }
+  call_ = call;
+  asked_since_call_ = false;
 }
 
 // With --discover, the saved map or else DNS replaces the cluster file.
@@ -159,9 +184,8 @@ void Startup::Open() {
   }
   // A server with data stays silent, so that no other server takes it for new.
   if (!initialized_) {
-    Announce();
-    if (!MayFound(*options_.discovery, options_.listen))
-      step_.announce = StartStep::Announcement();
+    Announce(MayFound(*options_.discovery, options_.listen) ? Port::kNew
+                                                            : Port::kNothing);
   }
   Enter(State::kDnsAnswer);
   step_.lookup = options_.discovery->name;
@@ -211,20 +235,25 @@ void Startup::OnServersInDns() {
 
 void Startup::Resume() {
   const Identity& identity = identity_.value();
-  if (saved_ != nullptr &&
+  // A loopback name would hide the server from other hosts.
+  if (saved_ != nullptr && (!IsMoving() || MeansLoopback(options_.listen)) &&
       (identity.address != listen() || !FileNamesAnother(*saved_))) {
     TakeNames(*saved_);
   }
   KeepFirstChoicesOf(identity.cluster_id);
-  const bool was_single = kv::BeganAsSingle(identity.cluster_id, identity.node);
-  if (identity.address != listen()) {
-    return Fail(WrongDirectory(absl::StrCat(
-        Owner(), ", not to ", listen(),
-        was_single ? "; it began as a single server, so start it without a "
-                     "cluster file, or use an empty data directory"
-                   : "")));
+  if (IsMoving()) return AskMembers();
+  // The map has a new address before the identity does.
+  if (MayChangeAddresses() ? SavedAddress() != options_.listen
+                           : identity.address != listen()) {
+    return FailAsElsewhere();
   }
+  const bool was_single = kv::BeganAsSingle(identity.cluster_id, identity.node);
   const bool same = file_map_->cluster_id == identity.cluster_id;
+  // All other servers may have moved.
+  if (!same && MayChangeAddresses() && !FileNamesAnother(*saved_) &&
+      !IsAlone(*saved_, identity.node)) {
+    return AskMembers();
+  }
   if (!same &&
       (saved_ != nullptr ? !FileNamesAnother(*saved_) : initialized_)) {
     return Fail(WrongDirectory(absl::StrCat(
@@ -259,6 +288,91 @@ void Startup::Resume() {
   Decide(StartDecision::Kind::kResume, newest);
 }
 
+bool Startup::MayChangeAddresses() const {
+  if (saved_ == nullptr || !saved_->stores_files() || !initialized_ ||
+      options_.discovery) {
+    return false;
+  }
+  const kv::NodeInfo* const node = saved_->FindNode(identity_.value().node);
+  return node != nullptr && node->state != kv::NodeState::kLeft;
+}
+
+// A file that lists both addresses means a further server, on a cloned disk.
+bool Startup::IsMoving() const {
+  return MayChangeAddresses() && in_file_ != nullptr &&
+         identity_.value().address == SavedAddress().ToString() &&
+         file_map_->FindNode(SavedAddress()) == nullptr;
+}
+
+void Startup::AskMembers() {
+  Enter(State::kMembers);
+  Announce(Port::kMember);
+  std::vector<kv::Address> servers;
+  for (const kv::NodeInfo& node : file_map_->nodes) {
+    servers.push_back(node.address);
+  }
+  if (IsMoving()) servers.push_back(SavedAddress());
+  inquiries_ = Inquiries(servers, options_.listen, kInquireTimeout);
+}
+
+void Startup::OnMembers() {
+  if (inquiries_.AskSkipped()) return;
+  const raft::NodeId id = identity_.value().node;
+  const kv::Address& old = SavedAddress();
+  Map newest = saved_;
+  size_t members = 0;
+  std::vector<uint64_t> other_clusters;
+  const Asked* witness = nullptr;
+  for (const Asked& other : inquiries_.asked()) {
+    if (!other.reply.ok()) continue;
+    const Map& map = other.reply->map;
+    // The old name may lead to this very process.
+    const bool is_listed = other.server != old;
+    if (!IsOfOneCluster(*saved_, *map)) {
+      if (is_listed) other_clusters.push_back(map->cluster_id);
+      continue;
+    }
+    members += is_listed ? 1 : 0;
+    if (map->epoch > newest->epoch) newest = map;
+    const kv::NodeInfo* const there = map->FindNode(old);
+    if (IsMoving() && other.reply->connected && there != nullptr &&
+        there->id == id) {
+      witness = &other;
+    }
+  }
+  if (witness != nullptr) {
+    const std::string why = absl::StrCat(
+        Owner(), ", which is still running, as ", witness->server.ToString(),
+        " reports; to move it to ", listen(),
+        ", stop it first. If this directory is a copy, empty it");
+    if (witness->server != old && now_ < entered_at_ + kOldProcessPatience) {
+      return WaitAndAskAgain(why);
+    }
+    return Fail(WrongDirectory(why));
+  }
+  const kv::NodeInfo* const holder = newest->FindNode(options_.listen);
+  if (holder != nullptr && holder->id != id &&
+      holder->state != kv::NodeState::kLeft) {
+    return Fail(WrongDirectory(absl::StrCat(
+        Owner(), ", and ", listen(), " is the address of another member")));
+  }
+  if (members == 0 && !other_clusters.empty() &&
+      other_clusters.size() + 1 >= file_map_->nodes.size()) {
+    return FailAsOtherCluster(other_clusters.front());
+  }
+  if (members == 0 && !IsAlone(*saved_, id)) {
+    return WaitAndAskAgain(absl::StrCat(
+        Owner(),
+        ", and the cluster file has new addresses: waiting for another member "
+        "of its cluster to respond at one of them"));
+  }
+  if (IsMoving()) {
+    Note(LogLevel::kInfo, EventType::kMembership,
+         absl::StrCat("moving from ", old.ToString(), " to ", listen()));
+  }
+  Decide(StartDecision::Kind::kResume, saved_);
+}
+
 // `map` is that of the running servers.
 void Startup::ResumeWith(const Map& map) {
   if (map->cluster_id != identity_.value().cluster_id) {
@@ -272,6 +386,9 @@ void Startup::ResumeWith(const Map& map) {
   }
   if (node == nullptr || node->state == kv::NodeState::kLeft) {
     return FailAsRemoved(*map);
+  }
+  if (node->address != options_.listen) {
+    return Fail(MovedAwayError(options_.listen, node->address));
   }
   step_.map = map;
   Decide(StartDecision::Kind::kResume, map);
@@ -313,6 +430,36 @@ void Startup::StartEmpty() {
   step_.reserve = true;
 }
 
+// No running server is known, but a cluster is.
+bool Startup::MustNotCreate() const {
+  return !options_.new_cluster && (options_.cluster_exists || call_) &&
+         absl::c_none_of(inquiries_.asked(), IsRunning);
+}
+
+void Startup::AwaitExistingCluster() {
+  // The caller may be a server of the file that has just begun.
+  if (call_ && !std::exchange(asked_since_call_, true)) {
+    return AskServersInFile(State::kServersInFile);
+  }
+  if (inquiries_.AskSkipped()) return;
+  const Map map = call_ ? call_->map : nullptr;
+  const kv::NodeInfo* const known =
+      map != nullptr ? map->FindNode(options_.listen) : nullptr;
+  if (!identity_ && known != nullptr && known->state != kv::NodeState::kLeft) {
+    return JoinAgain(map,
+                     absl::StrCat("a member on ", call_->host, " calls it"));
+  }
+  // The other empty servers of the file must not count on this one.
+  Announce(Port::kNothing);
+  WaitAndAskAgain(absl::StrCat(
+      "the data directory ", options_.data_dir, " is empty, but ",
+      call_ ? absl::StrCat("a member of an existing cluster calls from ",
+                           call_->host)
+            : "membership.cluster_exists is set",
+      ". Mount its disk, or start a member that has data and list it in the "
+      "cluster file. To create an empty cluster instead, use --new-cluster"));
+}
+
 bool Startup::UsesVoucher() const {
   return reserved_ != 0 && !options_.discovery && !options_.new_cluster;
 }
@@ -331,6 +478,7 @@ void Startup::OnIncarnation(uint64_t reserved) {
 }
 
 void Startup::OnVoucher() {
+  if (MustNotCreate()) return AskServersInFile(State::kServersInFile);
   using Kind = VoucherWait::Verdict::Kind;
   VoucherWait::Verdict verdict =
       voucher_wait_.value().Decide(inquiries_.asked(), now_ - entered_at_);
@@ -369,6 +517,7 @@ void Startup::OnServersInFile() {
     first_round_.reset();
     return AskServersInFile(State::kServersInFile);
   }
+  if (MustNotCreate()) return AwaitExistingCluster();
   MayLack may_lack = now_ - entered_at_ < kFirstStartPatience ? MayLack::kNobody
                      : options_.new_cluster ? MayLack::kAnybody
                                             : MayLack::kSpares;
@@ -389,6 +538,13 @@ void Startup::OnServersInFile() {
                                ? WhyFounderWaits(*file_map_, asked)
                                : start->reason);
   }
+  if (start.ok() && absl::c_none_of(asked, IsRunning) &&
+      !options_.new_cluster && options_.listen_time > absl::ZeroDuration() &&
+      now_ < listening_since_ + options_.listen_time) {
+    pacer_.NoteProgress(now_);
+    Announce(options_.single ? Port::kNothing : Port::kNew);
+    return WaitAndAskAgain("listening for members of an existing cluster");
+  }
   if (inquiries_.AskSkipped()) return;
   if (!start.ok()) return Fail(WithExit(start.status(), kExitUsage));
   if (options_.new_cluster && replies < asked.size()) {
@@ -398,6 +554,10 @@ void Startup::OnServersInFile() {
   }
   if (start->kind == FirstStart::Kind::kJoin) {
     return JoinAgain(start->map, start->reason);
+  }
+  if (options_.single) {
+    step_.decision = StartDecision{.kind = StartDecision::Kind::kBegin};
+    return;
   }
   if (!UsesVoucher() || VoucherOf(*file_map_) != options_.listen ||
       !MayVouch(asked)) {
@@ -459,6 +619,7 @@ void Startup::Decide(StartDecision::Kind kind, const Map& map) {
   StartDecision decision;
   decision.kind = kind;
   decision.map = map;
+  decision.was_called = call_ && call_->map == map;
   const kv::NodeInfo* known = map->FindNode(identity.node);
   kv::NodeInfo& self = decision.self;
   if (known != nullptr) self = *known;
@@ -501,6 +662,8 @@ void Startup::FailAsRemoved(const kv::ClusterMap& map) {
         listen(),
         " was declared lost by a recovery, and its data is outdated; to add "
         "it again, start it with an empty data directory")));
+  } else if (map.IsReplaced(id) && !options_.discovery) {
+    Fail(ReplacedError(options_.listen, options_.data_dir));
   } else if (options_.discovery) {
     Fail(Usage(absl::StrCat(
         listen(), " has left the cluster; to add it again, delete ",
@@ -520,6 +683,27 @@ void Startup::FailAsOtherCluster(uint64_t theirs) {
       Owner(), " of cluster ", FormatId(identity_.value().cluster_id),
       "; the servers in the cluster file belong to cluster ",
       FormatId(theirs))));
+}
+
+void Startup::FailAsElsewhere() {
+  const Identity& identity = identity_.value();
+  if (MayChangeAddresses() && identity.address != SavedAddress().ToString()) {
+    return Fail(MovedAwayError(options_.listen, SavedAddress()));
+  }
+  std::string advice;
+  if (MayChangeAddresses()) {
+    advice = absl::StrCat("; to move it, replace ", identity.address, " by ",
+                          listen(),
+                          " in its cluster file. If this directory is a copy, "
+                          "empty it");
+  } else if (kv::BeganAsSingle(identity.cluster_id, identity.node)) {
+    advice =
+        "; it began as a single server, so start it without a cluster file, or "
+        "use an empty data directory";
+  } else if (saved_ != nullptr && !saved_->stores_files()) {
+    advice = "; a server can change its address once all have been upgraded";
+  }
+  Fail(WrongDirectory(absl::StrCat(Owner(), ", not to ", listen(), advice)));
 }
 
 std::string Startup::Owner() const {
@@ -554,14 +738,20 @@ void Startup::WaitAndAskAgain(std::string reason) {
   inquiries_.BeginRound(now_ + step_.pause);
 }
 
-void Startup::Announce() {
-  if (!std::exchange(announced_, true)) {
-    step_.announce = {*file_map_, reserved_};
-  }
+void Startup::Announce(Port port) {
+  if (port_ == port) return;
+  Withdraw();
+  port_ = port;
+  listening_since_ = std::min(listening_since_, now_);
+  step_.announce = StartStep::Announcement();
+  if (port == Port::kNew) step_.announce = {*file_map_, reserved_};
+  if (port == Port::kMember) step_.announce = {*saved_};
 }
 
 void Startup::Withdraw() {
-  if (std::exchange(announced_, false)) step_.withdraw = true;
+  if (std::exchange(port_, Port::kClosed) != Port::kClosed) {
+    step_.withdraw = true;
+  }
 }
 
 void Startup::Note(LogLevel level, EventType type, std::string text) {

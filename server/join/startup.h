@@ -1,7 +1,8 @@
 // Decides who a server is when it starts: it resumes, begins as listed in the
 // cluster file, joins under a new id, or fails.
 //
-// A data directory with an identity decides, whatever the cluster file says. A
+// A data directory with an identity decides, whatever the cluster file says.
+// Only the server's address follows the file, unless the directory is a copy. A
 // server with an empty directory may be new, or may have lost its disk and the
 // votes on it. It asks other servers until it knows which (first_start.h). A
 // cluster file, DNS (discovery.h) and a voucher (vouching.h) differ only in
@@ -48,6 +49,7 @@ class Startup : public StartMachine {
           Resolver resolver);
 
   StartStep Next(absl::Time now, StartEvent event) override;
+  void OnCall(const MemberCall& call) override;
 
  private:
   using Map = std::shared_ptr<const kv::ClusterMap>;
@@ -61,7 +63,10 @@ class Startup : public StartMachine {
     kVoucher,
     kServersInFile,  // the voucher passes through this twice
     kClusterMap,     // of any running server
+    kMembers,        // at addresses that the saved map lacks
   };
+  // What the server's port replies to inquiries.
+  enum class Port : uint8_t { kClosed, kNew, kNothing, kMember };
 
   void Open();
   void OnDnsAnswer(const kv::DnsAnswer& answer);
@@ -70,12 +75,15 @@ class Startup : public StartMachine {
   void OnVoucher();
   void OnServersInFile();
   void OnClusterMap();
+  void OnMembers();
 
   // These choose the next state, or decide.
   void StartByFile();
   void Resume();
   void ResumeWith(const Map& map);
+  void AskMembers();
   void StartEmpty();
+  void AwaitExistingCluster();
   void AskServersInFile(State state);
   void BeginAsListed(const Map& map, PeerIncarnations vouched);
   void JoinAgain(const Map& map, absl::string_view why);
@@ -84,11 +92,12 @@ class Startup : public StartMachine {
   void Fail(absl::Status status);
   void FailAsRemoved(const kv::ClusterMap& map);
   void FailAsOtherCluster(uint64_t theirs);
+  void FailAsElsewhere();
 
   void Enter(State state);
   void Wait(std::string reason, absl::Duration pause);
   void WaitAndAskAgain(std::string reason);
-  void Announce();
+  void Announce(Port port = Port::kNew);
   void Withdraw();
   void Note(LogLevel level, EventType type, std::string text);
   void UseFile(kv::ClusterFile file);
@@ -96,6 +105,13 @@ class Startup : public StartMachine {
   bool TakeNames(const kv::ClusterMap& map);
   bool FileNamesAnother(const kv::ClusterMap& map) const;
   bool UsesVoucher() const;
+  bool MayChangeAddresses() const;
+  bool IsMoving() const;
+  bool MustNotCreate() const;
+  // This server's address in the saved map.
+  const kv::Address& SavedAddress() const {
+    return saved_->FindNode(identity_.value().node)->address;
+  }
   std::string listen() const { return options_.listen.ToString(); }
   std::string Owner() const;
 
@@ -109,7 +125,10 @@ class Startup : public StartMachine {
   const kv::NodeInfo* in_file_ = nullptr;  // in file_map_; may be null
   uint64_t configured_cluster_id_ = 0;     // of the unchanged file
   uint64_t reserved_ = 0;
-  bool announced_ = false;
+  Port port_ = Port::kClosed;
+  absl::Time listening_since_ = absl::InfiniteFuture();
+  std::optional<MemberCall> call_;
+  bool asked_since_call_ = false;
 
   State state_ = State::kNothing;
   absl::Time now_;

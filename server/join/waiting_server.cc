@@ -51,29 +51,51 @@ class Reason {
   std::string text_ = "looking for the other servers";
 };
 
+// Threads: any.
+class MemberCalls {
+ public:
+  void Note(MemberCall call) {
+    const std::lock_guard lock(mutex_);
+    if (!latest_ || latest_->map == nullptr || call.map != nullptr) {
+      latest_ = std::move(call);
+    }
+  }
+  std::optional<MemberCall> Latest() const {
+    const std::lock_guard lock(mutex_);
+    return latest_;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::optional<MemberCall> latest_;
+};
+
 class InquiryService : public wire::Raft::CallbackService {
  public:
   InquiryService(const kv::ClusterMap& file, uint64_t incarnation,
-                 std::shared_ptr<const Access> access)
-      : incarnation_(incarnation),
-        cluster_id_(file.cluster_id),
+                 std::shared_ptr<const Access> access, MemberCalls* calls)
+      : reply_(ReplyWhileWaiting(std::make_shared<const kv::ClusterMap>(file),
+                                 incarnation)),
         map_(file.nodes.empty() ? "" : kv::EncodeClusterMap(file)),
-        access_(std::move(access)) {}
+        access_(std::move(access)),
+        calls_(calls) {}
 
   grpc::ServerUnaryReactor* Inquire(grpc::CallbackServerContext* context,
-                                    const wire::InquireRequest* /*request*/,
+                                    const wire::InquireRequest* request,
                                     wire::InquireResponse* response) override {
     Callers callers(access_);
     absl::Status may = callers.Check(*context, CallerMust::kBeNode);
     if (!may.ok()) callers.NoteRefused(*context, "Raft.Inquire", may);
+    if (may.ok() && !request->map().empty()) NoteOffer(*request);
     if (may.ok() && map_.empty()) {
       may = absl::NotFoundError("this server is waiting to join a cluster");
     }
     if (may.ok()) {
-      response->set_cluster_id(cluster_id_);
+      response->set_cluster_id(reply_.map->cluster_id);
       response->set_map(map_);
-      response->set_is_new(true);
-      response->set_incarnation(incarnation_);
+      response->set_met(reply_.met);
+      response->set_is_new(reply_.is_new);
+      response->set_incarnation(reply_.incarnation);
     }
     grpc::ServerUnaryReactor* reactor = context->DefaultReactor();
     reactor->Finish(may.ok() ? grpc::Status::OK : ToGrpcStatus(may));
@@ -81,10 +103,18 @@ class InquiryService : public wire::Raft::CallbackService {
   }
 
  private:
-  const uint64_t incarnation_;
-  const uint64_t cluster_id_;
+  void NoteOffer(const wire::InquireRequest& request) {
+    absl::StatusOr<kv::ClusterMap> map = kv::DecodeClusterMap(request.map());
+    const auto caller = kv::Address::Parse(request.address());
+    if (!map.ok() || !caller.ok()) return;
+    calls_->Note({caller->host,
+                  std::make_shared<const kv::ClusterMap>(*std::move(map))});
+  }
+
+  const InquiryReply reply_;
   const std::string map_;
   const std::shared_ptr<const Access> access_;
+  MemberCalls* const calls_;
 };
 
 class Refusals : public grpc::CallbackGenericService {
@@ -112,7 +142,7 @@ class WaitingServer : public Presence {
   WaitingServer(const kv::ClusterMap& file, uint64_t incarnation,
                 std::shared_ptr<const Access> access)
       : access_(std::move(access)),
-        inquiries_(file, incarnation, access_),
+        inquiries_(file, incarnation, access_, &calls_),
         refusals_(&reason_) {}
 
   ~WaitingServer() override {
@@ -150,7 +180,9 @@ class WaitingServer : public Presence {
     }
     Acceptor::Options options;
     options.access = access_;
-    options.on_peer = [](Stream, const PeerIdentity&) {};
+    options.on_peer = [this](Stream stream, const PeerIdentity&) {
+      calls_.Note({RemoteHostOf(stream.fd()), nullptr});
+    };
     options.on_bad_peer = [](int, const absl::Status&) {};
     options.on_client = [](Stream) {};
     options.on_other = [this](Socket socket, int listener, bool tls) {
@@ -171,10 +203,12 @@ class WaitingServer : public Presence {
   }
 
   void Explain(const std::string& why) override { reason_.Set(why); }
+  std::optional<MemberCall> Called() const override { return calls_.Latest(); }
 
  private:
   const std::shared_ptr<const Access> access_;
   Reason reason_;
+  MemberCalls calls_;
   InquiryService inquiries_;
   Refusals refusals_;
   Poller poller_;

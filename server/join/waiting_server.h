@@ -1,7 +1,8 @@
 // The port of a server that waits to begin or to join (joining.h). Those that
 // ask are told that it is new and what its cluster file says; every other call
 // is refused as UNAVAILABLE with the reason why it waits, which is what `kv739
-// status` then shows of it. Peers are turned away: it is no node yet.
+// status` then shows of it. Peers are turned away: it is no node yet. Their
+// calls show that a cluster exists, so they are recorded.
 //
 // Threads: gRPC's own and one for the port; Explain() any.
 #ifndef KV739_SERVER_WAITING_SERVER_H_

@@ -52,11 +52,11 @@ void MapSaver::OnNewMap() {
 }
 
 // The lock is held while it writes: for Save() alone, which blocks anyway.
-void MapSaver::Save() {
+bool MapSaver::Save() {
   const absl::MutexLock lock(&mutex_);
   waiting_.store(false);
   const MapHolder::Map map = maps_->Get();
-  if (map->epoch <= saved_) return;
+  if (map->epoch <= saved_) return true;
   const absl::Status status = WriteMapFile(path_, *map, keys_);
   if (status.ok()) {
     saved_ = map->epoch;
@@ -64,6 +64,7 @@ void MapSaver::Save() {
     LogWarn(EventType::kStorage, "cluster map of epoch ", map->epoch,
             " could not be saved: ", status.ToString());
   }
+  return status.ok();
 }
 
 }  // namespace kv739::server

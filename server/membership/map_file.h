@@ -51,8 +51,8 @@ class MapSaver {
 
   // Never blocks; any thread. At most one write waits: it takes the newest.
   void OnNewMap();
-  // Blocks for the disk.
-  void Save();
+  // Blocks for the disk. Returns false if the file could not be written.
+  bool Save();
 
  private:
   const std::string path_;

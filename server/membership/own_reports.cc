@@ -16,7 +16,8 @@ std::vector<std::string> UnstoredRevocations(
 
 std::vector<kv::DirectoryChange> OwnReports(
     const kv::ClusterMap& map, raft::NodeId self, const kv::ClusterFile& file,
-    const std::vector<std::string>& listed_revocations) {
+    const std::vector<std::string>& listed_revocations,
+    const std::string& machine) {
   std::vector<kv::DirectoryChange> changes;
   const kv::NodeInfo* const node = map.FindNode(self);
   if (!map.stores_files() || node == nullptr ||
@@ -27,6 +28,9 @@ std::vector<kv::DirectoryChange> OwnReports(
       std::ranges::find(file.servers, node->address, &kv::ServerLine::address);
   if (line != file.servers.end() && line->resp_port != node->resp_port) {
     changes.emplace_back(kv::SetRespPort{self, line->resp_port});
+  }
+  if (machine != node->machine) {
+    changes.emplace_back(kv::SetMachine{self, machine});
   }
   std::vector<std::string> ids = UnstoredRevocations(map, listed_revocations);
   if (!ids.empty() &&

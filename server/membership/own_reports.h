@@ -17,10 +17,11 @@ std::vector<std::string> UnstoredRevocations(
     const kv::ClusterMap& map, const std::vector<std::string>& listed);
 
 // The changes that bring `map` up to date with this server's line in `file`
-// and with its revocation lists. Each would be accepted.
+// and with its revocation lists and machine. Each would be accepted.
 std::vector<kv::DirectoryChange> OwnReports(
     const kv::ClusterMap& map, raft::NodeId self, const kv::ClusterFile& file,
-    const std::vector<std::string>& listed_revocations);
+    const std::vector<std::string>& listed_revocations,
+    const std::string& machine = {});
 
 }  // namespace kv739::server
 

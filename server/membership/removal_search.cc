@@ -366,7 +366,7 @@ bool EndStateSearch::Take(Group* group, Pool pool, bool needed) {
         });
     const auto on_same_host =
         absl::c_count_if(group->voters, [&server](const Server* voter) {
-          return voter->info->address.host == server.info->address.host;
+          return voter->info->Host() == server.info->Host();
         });
     return std::tuple(server.short_of_space,
                       server.places_now >= map_.groups_per_five, in_same_zone,

@@ -82,7 +82,7 @@ ExchangeSearch::ExchangeSearch(
   absl::flat_hash_map<raft::NodeId, Server> servers;
   const bool by_host = SpreadsOverHosts(map);
   for (const kv::NodeInfo& node : map.nodes) {
-    const std::string& zone = by_host ? node.address.host : node.zone;
+    const std::string& zone = by_host ? node.Host() : node.zone;
     Server& server = servers[node.id];
     server.id = node.id;
     server.zone = zones.try_emplace(zone, zones.size()).first->second;
@@ -196,12 +196,12 @@ std::vector<raft::NodeId> ChooseNewGroup(
   absl::flat_hash_map<absl::string_view, size_t> on_host;
   const auto rank = [&](raft::NodeId id) {
     const kv::NodeInfo& node = *map.FindNode(id);
-    return std::make_pair(in_zone[node.zone], on_host[node.address.host]);
+    return std::make_pair(in_zone[node.zone], on_host[node.Host()]);
   };
   const auto count = [&](raft::NodeId id) {
     const kv::NodeInfo& node = *map.FindNode(id);
     ++in_zone[node.zone];
-    ++on_host[node.address.host];
+    ++on_host[node.Host()];
     std::erase(spares, id);
   };
   absl::c_for_each(chosen, count);

@@ -1,5 +1,6 @@
 #include "server/node/node.h"
 
+#include <algorithm>
 #include <atomic>
 #include <utility>
 
@@ -12,6 +13,7 @@
 #include "server/node/node_identity.h"
 #include "server/node/node_replication.h"
 #include "server/node/node_storage.h"
+#include "server/os/address_watch.h"
 #include "server/os/service_manager.h"
 #include "server/rpc/supervisor_client.h"
 
@@ -27,11 +29,13 @@ class NodeImpl : public Node {
   absl::Status Start();
   void AwaitReadiness() override;
   bool removed() const override { return left_; }
+  bool must_restart() const override { return must_restart_; }
   void RequestStop() override { stop_.Notify(); }
   ExitCode WaitUntilStopped() override;
 
  private:
   void StopIfRemoved();
+  bool IsTimeToRestart(const AddressWatch::Change& change) const;
   // Stops and frees whatever has been started. A graceful stop needs a complete
   // start, and also hands over leaderships, drains requests and flushes.
   void Stop(bool graceful);
@@ -39,6 +43,8 @@ class NodeImpl : public Node {
   const NodeConfig config_;
   Notification stop_;
   std::atomic<bool> left_{false};
+  std::atomic<bool> replaced_{false};
+  bool must_restart_ = false;
   // Each is null until the start reaches it.
   std::unique_ptr<NodeIdentity> identity_;
   std::unique_ptr<NodeStorage> storage_;
@@ -76,7 +82,13 @@ void NodeImpl::StopIfRemoved() {
   const kv::NodeInfo* self = map->FindNode(identity_->self().id);
   if (self == nullptr || self->state != kv::NodeState::kLeft) return;
   if (left_.exchange(true)) return;
-  if (map->recovery.order.IsLost(identity_->self().id)) {
+  const bool is_lost = map->recovery.order.IsLost(self->id);
+  if (!is_lost && map->IsReplaced(self->id)) {
+    replaced_ = true;
+    LogError(
+        EventType::kMembership,
+        ReplacedError(self->address, config_.membership.data_dir).message());
+  } else if (is_lost) {
     LogError(
         EventType::kMembership,
         "a recovery has declared this server lost, so the cluster rejects it; "
@@ -112,9 +124,13 @@ void NodeImpl::AwaitReadiness() {
 }
 
 ExitCode NodeImpl::WaitUntilStopped() {
-  while (!stop_.WaitForNotificationWithTimeout(absl::InfiniteDuration())) {
+  AddressWatch watch(identity_->bind(), replication_->rpc()->listening());
+  while (!must_restart_ &&
+         !stop_.WaitForNotificationWithTimeout(absl::Seconds(1))) {
+    must_restart_ = IsTimeToRestart(watch.Look(MonotonicTime()));
   }
-  if (left_) {
+  stop_.Notify();
+  if (left_ && !replaced_) {
     TellSupervisor(kv::SupervisorRequest::Verb::kStopping,
                    config_.membership.listen);
   }
@@ -127,7 +143,26 @@ ExitCode NodeImpl::WaitUntilStopped() {
   }
   Stop(/*graceful=*/true);
   LogInfo(EventType::kServer, "server stopped gracefully");
-  return kExitStopped;
+  return replaced_ ? kExitUsage : kExitStopped;
+}
+
+// All names may gain an address at once. Servers that can still be reached
+// therefore restart in turn, and only while no other one is missing.
+bool NodeImpl::IsTimeToRestart(const AddressWatch::Change& change) const {
+  const absl::Duration turn = 3 * AddressWatch::kInterval;
+  if (change.gained.empty()) return false;
+  const MapHolder::Map map = identity_->maps()->Get();
+  const auto position =
+      std::ranges::find(map->nodes, identity_->self().id, &kv::NodeInfo::id) -
+      map->nodes.begin();
+  if (!change.replaces && (MonotonicTime() < change.since + position * turn ||
+                           !std::ranges::all_of(replication_->rpc()->Peers(),
+                                                &PeerState::connected))) {
+    return false;
+  }
+  LogInfo(EventType::kServer, identity_->bind(), " now has the address ",
+          change.gained, "; restarting to listen there");
+  return true;
 }
 
 void NodeImpl::Stop(bool graceful) {

@@ -20,6 +20,7 @@ struct NodeConfig {
   MembershipConfig membership;  // the start sets its own `on_wait`
   std::string also_listen;      // a further [host]:port; empty: none
   std::string zone;             // empty: as last reported
+  std::string machine;          // empty: its address tells
   Settings settings;
   MemoryBudget memory;
   // Requests to reload the TLS files, also while the start waits.
@@ -42,6 +43,8 @@ class Node {
   virtual void AwaitReadiness() = 0;
   // Whether the server has learned that it is no longer in the cluster.
   virtual bool removed() const = 0;
+  // Whether it stops in order to listen on a new address of its name.
+  virtual bool must_restart() const = 0;
 
   // Begins an orderly stop: hand over leaderships, drain, flush. Any thread;
   // later calls change nothing.

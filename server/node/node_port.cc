@@ -67,6 +67,9 @@ absl::Status NodeReplication::Listen() {
     for (const PeerState& peer : rpc_->Peers()) {
       if (peer.too_old) problems.push_back(DescribeOldPeer(peer.address));
     }
+    if (std::string move = address_keeper_->Problem(); !move.empty()) {
+      problems.push_back(std::move(move));
+    }
     if (!maps_.Get()->opened()) problems.emplace_back(kNotOpened);
     return problems;
   };
@@ -74,8 +77,14 @@ absl::Status NodeReplication::Listen() {
     std::vector<std::string> notices = identity_->security()->Read().notices;
     std::string tokens = TokenExpiryNotice(*maps_.Get(), absl::Now());
     if (!tokens.empty()) notices.push_back(std::move(tokens));
-    std::string host = HostRiskNotice(*maps_.Get(), self_.address.host);
+    std::string host = HostRiskNotice(*maps_.Get(), OwnHost());
     if (!host.empty()) notices.push_back(std::move(host));
+    if (config_.membership.discovery && config_.machine.empty() &&
+        config_.zone.empty()) {
+      notices.emplace_back(
+          "its machine is unknown, so the voters of a group may share one; set "
+          "KV739_MACHINE, on Kubernetes to spec.nodeName");
+    }
     if (settings_.encryption_accept_plaintext) {
       notices.emplace_back(
           "encryption.accept_plaintext is set; remove it after the conversion");
@@ -154,10 +163,14 @@ AdminService::Rules NodeReplication::MakeAdminRules() {
 NodeService::Rules NodeReplication::MakeNodeRules() {
   return AnswerOverTheNetwork(
       &maps_, directory_, strangers_.get(),
+      {[this](raft::NodeId id) { return host_->neighbors().IsThere(id); },
+       [this](raft::NodeId id, const InquireCall& call) {
+         return rpc_->transport()->FollowMove(id, call.address,
+                                              call.new_address, call.process);
+       }},
       [this](const kv::DirectoryChange& change, DirectoryDone done) {
         // A second server would make the old address permanent.
-        if (address_keeper_ != nullptr &&
-            identity_->KnownAddress(self_.id) != self_.address.ToString()) {
+        if (config_.membership.single && address_keeper_->IsMoving()) {
           done({absl::UnavailableError("the server is changing its address"), 0,
                 ""});
           return;
@@ -179,7 +192,7 @@ Condition NodeReplication::ReadCondition() const {
   condition.security = identity_->security()->Read();
   condition.token_expires_unix = EarliestTokenExpiry(*maps_.Get());
   condition.groups_at_zone_risk = kv::GroupsAtZoneRisk(*maps_.Get());
-  condition.host = self_.address.host;
+  condition.host = OwnHost();
   condition.groups_at_host_risk =
       kv::GroupsAtHostRisk(*maps_.Get(), condition.host);
   condition.strangers = strangers_->Recent();

@@ -56,11 +56,12 @@ NodeReplication::NodeReplication(const NodeConfig& config,
       directory_(identity->directory()),
       credentials_(identity->credentials()) {
   history_ = std::make_shared<History>(self_.id, Clock::Real(), ProcessorNanos);
-  if (!config.membership.single) return;
   address_keeper_ = std::make_unique<AddressKeeper>(
-      self_, &maps_, directory_, [this](const kv::DirectoryChange& change) {
-        host_->ProposeDirectoryChange(change, [](const DirectoryAnswer&) {});
-      });
+      AddressKeeper::Parts{self_, &maps_, directory_,
+                           [this](const kv::DirectoryChange& change) {
+                             host_->SendDirectoryChange(change);
+                           },
+                           [this] { return map_saver_->Save(); }});
 }
 
 void NodeReplication::KeepMaps() {
@@ -93,7 +94,8 @@ void NodeReplication::ReportOwnFiles(const kv::ClusterMap& map) {
   if (TlsContext* const tls = identity_->tls()) {
     revocations = tls->ListedRevocations();
   }
-  for (const auto& change : OwnReports(map, self_.id, file, revocations)) {
+  for (const auto& change :
+       OwnReports(map, self_.id, file, revocations, config_.machine)) {
     host_->SendDirectoryChange(change);
   }
   // Only the leader's proposal counts, so the value changes only with it.
@@ -122,7 +124,7 @@ absl::Status NodeReplication::StartHost() {
   fetches.self.from = self_.id;
   fetches.self.incarnation = directory_->identity().incarnation;
   fetches.address_of = [this](raft::NodeId id) {
-    return identity_->KnownAddress(id);
+    return rpc_->transport()->AddressOf(id);
   };
   fetches.security = credentials_.to_servers;
   fetcher_ = std::make_unique<GrpcSnapshotFetcher>(std::move(fetches));
@@ -187,12 +189,10 @@ absl::Status NodeReplication::StartHost() {
 
 void NodeReplication::LookAfter() {
   storage_->LookAfter();
-  if (address_keeper_ != nullptr) {
-    const absl::Status status = address_keeper_->Step().status();
-    if (!status.ok()) DieOf(status);
-  }
+  if (const auto step = address_keeper_->Step(); !step.ok())
+    DieOf(step.status());
   if (storage_->knows_disk()) RecordHistory();
-  if (config_.membership.discovery) HintPeerAddresses();
+  HintPeerAddresses();
   forwarder_->Tick(MonotonicTime());
   const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
   token_log_.Look(*map, absl::Now());
@@ -220,12 +220,20 @@ void NodeReplication::RecordHistory() {
       });
 }
 
-// A pod that restarts has a new address, and may lead before DNS caches know
-// it. A loopback address is that of a local proxy.
+// Requests are forwarded to a connected peer even while DNS is silent. A pod
+// that restarts has a new address, and may lead before DNS caches know it;
+// other servers may call through NAT. A loopback address is that of a local
+// proxy.
 void NodeReplication::HintPeerAddresses() const {
   std::map<std::string, std::string> hints;
   const MapHolder::Map map = maps_.Get();
-  for (const auto& [id, host] : host_->neighbors().Hosts()) {
+  Neighbors::Roster hosts;
+  if (config_.membership.discovery) hosts = host_->neighbors().Hosts();
+  for (const PeerState& peer : rpc_->Peers()) {
+    if (peer.connected && peer.at_its_address)
+      hosts[peer.id] = peer.remote_host;
+  }
+  for (const auto& [id, host] : hosts) {
     const kv::NodeInfo* node = map->FindNode(id);
     if (node == nullptr || node->state == kv::NodeState::kLeft ||
         IsLoopbackHost(host))
@@ -264,10 +272,27 @@ void NodeReplication::Serve() {
   }
   seeker_ = std::make_unique<MapSeeker>(std::move(parts));
   seeker_->Start();
+  if (!address_keeper_->IsMoving()) return;
+  mover_ = std::make_unique<Poller>();
+  mover_->Post([this, mover = mover_.get()] { AnnounceOwnMove(mover); });
+  mover_->Start();
+}
+
+void NodeReplication::AnnounceOwnMove(Poller* mover) {
+  const MapHolder::Map map = maps_.Get();
+  if (!address_keeper_->IsMoving()) return;
+  std::vector<kv::Address> others;
+  for (const kv::ServerLine& line : config_.membership.cluster.servers) {
+    if (line.address != self_.address) others.push_back(line.address);
+  }
+  address_keeper_->OnAnnounced(AnnounceMove(
+      others, self_.address, *map, *directory_, credentials_, process_));
+  mover->After(absl::Milliseconds(500),
+               [this, mover] { AnnounceOwnMove(mover); });
 }
 
 absl::Status NodeReplication::AwaitSingle() {
-  if (address_keeper_ == nullptr) return absl::OkStatus();
+  if (!config_.membership.single) return absl::OkStatus();
   const absl::Time end = MonotonicTime() + absl::Seconds(5);
   while (identity_->HasOnlyCopy() && MonotonicTime() < end &&
          !(host_->AllGroupsHaveLeader() && maps_.Get()->opened())) {

@@ -20,12 +20,13 @@
 #include "server/frontend/rpc_server.h"
 #include "server/host/client_sockets.h"
 #include "server/host/host.h"
-#include "server/join/single_server.h"
+#include "server/join/address_keeper.h"
 #include "server/log/slow_log.h"
 #include "server/membership/map_file.h"
 #include "server/membership/map_seeker.h"
 #include "server/membership/peer_watch.h"
 #include "server/metrics/readiness.h"
+#include "server/net/poller.h"
 #include "server/node/node_storage.h"
 #include "server/request/batch_inbox.h"
 #include "server/request/embedded_client.h"
@@ -50,7 +51,10 @@ class NodeReplication {
 
   // The steps of a stop, in order. Only HandOver() needs a complete start.
   void HandOver();
-  void StopSeekingMaps() { seeker_.reset(); }
+  void StopSeekingMaps() {
+    mover_.reset();
+    seeker_.reset();
+  }
   void StopHost(absl::Duration drain);
   void StopBackground();
   void SaveMap() { map_saver_->Save(); }
@@ -83,6 +87,11 @@ class NodeReplication {
   void LookAfter();
   void RecordHistory();
   void HintPeerAddresses() const;
+  // Repeats itself until the map has this server's new address.
+  void AnnounceOwnMove(Poller* mover);
+  const std::string& OwnHost() const {
+    return config_.machine.empty() ? self_.address.host : config_.machine;
+  }
 
   const NodeConfig& config_;
   const Settings& settings_;
@@ -115,7 +124,7 @@ class NodeReplication {
 
   // The members are destroyed from the last to the first, after they have
   // stopped.
-  std::unique_ptr<AddressKeeper> address_keeper_;  // null: peers are configured
+  std::unique_ptr<AddressKeeper> address_keeper_;
   ClientSockets client_sockets_;
   // Answers of the host may still go to it.
   std::unique_ptr<EmbeddedClient> forwarder_;
@@ -130,6 +139,7 @@ class NodeReplication {
   std::unique_ptr<Host> host_;
   std::unique_ptr<GrpcSnapshotFetcher> fetcher_;
   std::unique_ptr<MapSeeker> seeker_;
+  std::unique_ptr<Poller> mover_;  // null unless the server has a new address
 };
 
 }  // namespace kv739::server

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "server/log/logging.h"
+#include "server/os/exit_code.h"
 #include "server/os/listen_address.h"
 #include "server/os/local_address.h"
 
@@ -61,7 +62,7 @@ absl::StatusOr<std::string> ChooseBindAddress(
   if (bind != kBindByName) return AsSaid(bind, self.port);
   const std::string own = self.ToString();
   const auto addresses = ResolveHostPort(own);
-  if (!addresses.ok()) return addresses.status();
+  if (!addresses.ok()) return AsPassing(addresses.status());
   if (!AllLoopback(*addresses)) return own;
   const auto far = std::find_if(
       others.begin(), others.end(), [&self](const kv::Address& other) {

@@ -9,6 +9,7 @@ namespace kv739::server {
 namespace {
 
 constexpr char kExitPayload[] = "kv739/exit";
+constexpr char kPassingPayload[] = "kv739/passing";
 
 }  // namespace
 
@@ -27,6 +28,15 @@ ExitCode ExitCodeOf(const absl::Status& status) {
     return kExitFailure;
   }
   return static_cast<ExitCode>(code);
+}
+
+absl::Status AsPassing(absl::Status status) {
+  status.SetPayload(kPassingPayload, {});
+  return status;
+}
+
+bool IsPassing(const absl::Status& status) {
+  return status.GetPayload(kPassingPayload).has_value();
 }
 
 }  // namespace kv739::server

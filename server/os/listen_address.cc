@@ -9,6 +9,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "server/os/exit_code.h"
 #include "server/os/local_address.h"
 
 namespace kv739::server {
@@ -57,7 +58,7 @@ int TryListen(const SocketAddress& address, bool alone, Socket* out,
 absl::StatusOr<Listening> ListenOn(absl::string_view host_port) {
   absl::StatusOr<std::vector<SocketAddress>> addresses =
       ResolveHostPort(host_port);
-  if (!addresses.ok()) return addresses.status();
+  if (!addresses.ok()) return AsPassing(addresses.status());
   Listening listening;
   int unusable = 0;
   for (const SocketAddress& address : *addresses) {
@@ -83,13 +84,32 @@ absl::StatusOr<Listening> ListenOn(absl::string_view host_port) {
     if (port == "0") break;
   }
   if (listening.sockets.empty()) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "cannot listen on ", host_port, ": ", std::strerror(unusable),
-        unusable == EADDRNOTAVAIL ? " (not an address of this host; use --bind "
-                                    "to set the listen address)"
-                                  : ""));
+    const std::string why = absl::StrCat("cannot listen on ", host_port, ": ",
+                                         std::strerror(unusable));
+    if (unusable != EADDRNOTAVAIL) return absl::FailedPreconditionError(why);
+    return AsPassing(absl::FailedPreconditionError(
+        why +
+        " (not an address of this host; use --bind to set the listen "
+        "address)"));
   }
   return listening;
+}
+
+Socket ReserveListenPort(uint16_t port) {
+  const sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
+  const sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
+  Socket fd(socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const bool has_ipv6 = static_cast<bool>(fd);
+  if (!has_ipv6) fd = Socket(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const int on = 1;
+  const int off = 0;
+  setsockopt(fd.fd(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  setsockopt(fd.fd(), IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off);
+  const int failed =
+      has_ipv6
+          ? bind(fd.fd(), reinterpret_cast<const sockaddr*>(&v6), sizeof v6)
+          : bind(fd.fd(), reinterpret_cast<const sockaddr*>(&v4), sizeof v4);
+  return failed == 0 ? std::move(fd) : Socket();
 }
 
 std::string HostToListenOn(const std::string& host,

@@ -27,7 +27,12 @@ int TryListen(const SocketAddress& address, bool alone, Socket* out,
 // both loopbacks). With port 0 on the first one only.
 //   INVALID_ARGUMENT     not host:port, or the host is not known
 //   FAILED_PRECONDITION  the port is in use, or may not be used; says why
+// An unknown name and an address that the host lacks are IsPassing().
 absl::StatusOr<Listening> ListenOn(absl::string_view host_port);
+
+// While the result is open, the kernel gives the port to no outgoing
+// connection. It can still be listened on. Empty if it is in use.
+Socket ReserveListenPort(uint16_t port);
 
 // For ports beside the one that a server is known by: `host`, but "::", which
 // is IPv6 too, for "0.0.0.0" where the server at `host_port` has no IPv4

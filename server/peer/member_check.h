@@ -22,6 +22,13 @@ inline bool NeedsProbe(const CallingProcess& caller, uint64_t known_process) {
          !caller.on_members_host && !KV739_PLANTED(I2_copy_is_admitted);
 }
 
+// Whether `process` may give the member another address. `connected_process` is
+// the one that is connected as this member now, or 0.
+inline bool MayMove(uint64_t process, uint64_t connected_process) {
+  return connected_process == 0 || connected_process == process ||
+         KV739_PLANTED(I2_copy_moves_the_member);
+}
+
 }  // namespace kv739::server
 
 #endif  // KV739_SERVER_PEER_MEMBER_CHECK_H_

@@ -69,6 +69,7 @@ PeerState PeerLink::State() const {
   state.malformed_messages = malformed_messages.load();
   state.connects = connects.load();
   state.refused = refused.load();
+  state.at_its_address = at_its_address.load();
   state.too_old = too_old.load();
   const std::lock_guard lock(mutex_);
   state.remote_host = remote_host_;

@@ -37,6 +37,7 @@ struct PeerState {
   uint64_t connects = 0;            // connections that came up
   uint64_t refused = 0;             // those of a wrong identity
   std::string remote_host;          // numeric, of the latest connection
+  bool at_its_address = false;      // its name has led to that host
   bool too_old = false;             // it was rejected for its release
 };
 
@@ -82,6 +83,8 @@ class PeerLink {
   std::atomic<uint64_t> connects{0};
   std::atomic<uint64_t> refused{0};
   std::atomic<bool> too_old{false};
+  // The latest connection was to or from an address of the peer's name.
+  std::atomic<bool> at_its_address{false};
 
  private:
   const raft::NodeId id_;

@@ -299,6 +299,7 @@ TcpTransport::~TcpTransport() = default;
 void TcpTransport::Start(PeerHandler* handler, const std::vector<Peer>& peers) {
   {
     const std::lock_guard lock(mutex_);
+    mapped_peers_ = peers;
     for (const Peer& peer : peers) Know(peer);
   }
   handler_.store(handler);
@@ -313,7 +314,7 @@ void TcpTransport::SetPeers(std::vector<Peer> peers) {
   if (!started_.load()) return;
   {
     const std::lock_guard lock(mutex_);
-    next_peers_ = std::move(peers);
+    mapped_peers_ = std::move(peers);
   }
   poller_->Post([this] { ApplyPeers(); });
 }
@@ -323,8 +324,16 @@ void TcpTransport::ApplyPeers() {
   std::vector<raft::NodeId> gone;
   {
     const std::lock_guard lock(mutex_);
-    if (!next_peers_.has_value()) return;
-    peers = *std::exchange(next_peers_, std::nullopt);
+    peers = mapped_peers_;
+    for (Peer& peer : peers) {
+      const auto move = moves_.find(peer.id);
+      if (move == moves_.end()) continue;
+      if (move->second.from == peer.address) {
+        peer.address = move->second.to;
+      } else {
+        moves_.erase(move);  // the map has caught up
+      }
+    }
     absl::flat_hash_map<raft::NodeId, const Peer*> wanted;
     for (const Peer& peer : peers) wanted[peer.id] = &peer;
     for (const auto& [id, known] : peers_) {
@@ -460,6 +469,7 @@ void TcpTransport::LookForSilent() {
   for (const auto& connection : connections) {
     if (!replaced.contains(connection.get())) connection->CheckTime(now);
   }
+  ExpireMoves();
   poller_->After(kLookInterval, [this] { LookForSilent(); });
 }
 
@@ -625,7 +635,10 @@ absl::StatusOr<std::shared_ptr<PeerLink>> TcpTransport::Admit(
                      ServerNameAndId(options_.self), " opens it"));
   }
   status = CheckIncarnation(identity, link.get());
-  if (status.ok()) return link;
+  if (status.ok()) {
+    if (expected) link->at_its_address = true;
+    return link;
+  }
   options_.strangers->Note(std::string(remote_host),
                            absl::StrCat("claims to be ", link->address(),
                                         ", but has another data directory"));
@@ -684,6 +697,7 @@ void TcpTransport::CheckProcess(std::shared_ptr<PeerLink> link,
                    target.addresses, [&](const SocketAddress& address) {
                      return NumericHost(address.storage) == host;
                    });
+               if (!link->Connected()) link->at_its_address = on_members_host;
                if (!NeedsProbe({process, on_members_host}, link->process))
                  return done(absl::OkStatus());
                ProbeHello(
@@ -723,6 +737,65 @@ void TcpTransport::CheckOffer(std::string address, uint64_t process,
                    checking_offers_.erase(id);
                  });
   });
+}
+
+bool TcpTransport::FollowMove(raft::NodeId peer, std::string from,
+                              std::string to, uint64_t process) {
+  Move move = {std::move(from), std::move(to), MonotonicTime()};
+  {
+    const std::lock_guard lock(mutex_);
+    const auto known = moves_.find(peer);
+    if (known != moves_.end() && known->second.to == move.to) {
+      known->second.announced = move.announced;
+      return true;
+    }
+  }
+  poller_->Post([this, peer, move = std::move(move), process] {
+    CheckMove(peer, move, process);
+  });
+  return false;
+}
+
+void TcpTransport::CheckMove(raft::NodeId peer, Move move, uint64_t process) {
+  const auto may_move = [this, peer, process] {
+    const std::shared_ptr<PeerLink> link = Find(peer);
+    return link != nullptr &&
+           MayMove(process, link->Connected() ? link->process : 0);
+  };
+  if (!may_move() || !checking_moves_.insert(peer).second) return;
+  const auto follow = [=, this](const absl::Status& found) {
+    checking_moves_.erase(peer);
+    if (!found.ok() || !may_move()) return;
+    LogInfo(EventType::kMembership, "server ", peer, " is now at ", move.to);
+    {
+      const std::lock_guard lock(mutex_);
+      moves_[peer] = {move.from, move.to, MonotonicTime()};
+    }
+    ApplyPeers();
+  };
+  FindTarget(PeerLink(peer, move.to), options_.access->mode() != TlsMode::kOff,
+             [this, process, follow](ProbeTarget target) {
+               target.process = process;
+               ProbeHello(poller_, std::move(target), follow);
+             });
+}
+
+void TcpTransport::ExpireMoves() {
+  {
+    const std::lock_guard lock(mutex_);
+    const auto has_expired = [this](const auto& item) {
+      const auto known = peers_.find(item.first);
+      return MonotonicTime() - item.second.announced > kMoveLease &&
+             (known == peers_.end() || !known->second.link->Connected());
+    };
+    if (absl::erase_if(moves_, has_expired) == 0) return;
+  }
+  ApplyPeers();
+}
+
+std::string TcpTransport::AddressOf(raft::NodeId peer) const {
+  const std::shared_ptr<PeerLink> link = Find(peer);
+  return link != nullptr ? link->address() : "";
 }
 
 bool TcpTransport::IsCongested(raft::NodeId peer, bool slightly) const {

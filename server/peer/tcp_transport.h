@@ -69,6 +69,8 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // Outgoing ones at a time, if this node opens many connections.
   static constexpr size_t kMaxHandshakes = 4;
   static constexpr absl::Duration kRefusalLogInterval = absl::Seconds(10);
+  // How long a move is followed without an announcement or a connection.
+  static constexpr absl::Duration kMoveLease = absl::Seconds(10);
   // Between two looks at who is silent or gone.
   static constexpr absl::Duration kLookInterval = absl::Milliseconds(500);
 
@@ -131,6 +133,13 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // highest id opens no connections, so nothing else shows its clone. Any
   // thread.
   void CheckOffer(std::string address, uint64_t process, std::string host);
+  // A process announces that the peer, which SetPeers() has at `from`, is now
+  // at `to`. Returns whether that address is in use. If not, it will be once a
+  // probe has found the process there. Any thread.
+  bool FollowMove(raft::NodeId peer, std::string from, std::string to,
+                  uint64_t process);
+  // The address that is in use; empty for an unknown peer. Any thread.
+  std::string AddressOf(raft::NodeId peer) const;
   // Of the neighbors and the other connected peers, by id.
   std::vector<PeerState> States() const;
   std::array<uint64_t, kRefusalReasons> refusals() const;
@@ -175,6 +184,12 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
     bool in_own_group = false;
   };
 
+  struct Move {
+    std::string from;
+    std::string to;
+    absl::Time announced;
+  };
+
   std::shared_ptr<PeerLink> Find(raft::NodeId id) const;
   // Whether the caller is the member; reports a stranger if it is not.
   void CheckProcess(std::shared_ptr<PeerLink> link, uint64_t process,
@@ -182,7 +197,9 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   // Calls back in the poller's thread, with what a probe of the peer needs.
   void FindTarget(const PeerLink& link, bool with_tls,
                   absl::AnyInvocable<void(ProbeTarget)> done);
-  // What SetPeers() left.
+  void CheckMove(raft::NodeId peer, Move move, uint64_t process);
+  void ExpireMoves();
+  // What SetPeers() left, with the addresses of the moves.
   void ApplyPeers();
   void Know(const Peer& peer);  // mutex_ is held
   // Starts and stops connectors, to match the peers and the neighbors.
@@ -205,10 +222,11 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::atomic<uint64_t>* const map_epoch_;
   const Options options_;
 
-  mutable std::mutex mutex_;  // guards these three
+  mutable std::mutex mutex_;  // guards these four
   // Changed by Start(), then in the poller's thread only.
   absl::flat_hash_map<raft::NodeId, Known> peers_;
-  std::optional<std::vector<Peer>> next_peers_;
+  std::vector<Peer> mapped_peers_;
+  absl::flat_hash_map<raft::NodeId, Move> moves_;
   std::optional<std::vector<raft::NodeId>> neighbors_;
   std::atomic<bool> started_{false};
   std::array<std::atomic<uint64_t>, kRefusalReasons> refusals_{};
@@ -225,6 +243,7 @@ class TcpTransport final : public Transport, public PeerConnection::Owner {
   std::vector<raft::NodeId> gone_;  // told of after what they have said
   bool warned_of_address_ = false;
   std::set<raft::NodeId> checking_offers_;
+  std::set<raft::NodeId> checking_moves_;
   absl::BitGen random_;
   bool stopping_ = false;
 };

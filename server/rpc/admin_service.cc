@@ -218,7 +218,9 @@ void AdminService::AddGroup(
   // The response belongs to the call, and nobody else has it before the end.
   Change(
       call,
-      [call = call->shared_from_this(), is_there = rules_.directory.is_there](
+      [call = call->shared_from_this(),
+       is_there = rules_.directory.responds ? rules_.directory.responds
+                                            : rules_.directory.is_there](
           const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
         const auto& servers = call->request().servers();
         auto plan = PlanGroup(map, {servers.begin(), servers.end()}, is_there);

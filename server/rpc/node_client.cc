@@ -57,6 +57,7 @@ absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
   request.set_incarnation(call.incarnation);
   request.set_map(call.map);
   request.set_process(call.process);
+  request.set_new_address(call.new_address);
   for (const auto& [node, incarnation] : call.incarnations) {
     (*request.mutable_incarnations())[node.value()] = incarnation;
   }
@@ -70,6 +71,8 @@ absl::StatusOr<InquireAnswer> InquireAt(const std::string& address,
                        response.is_new(),
                        response.met_as_another(),
                        response.incarnation()};
+  answer.connected = response.connected();
+  answer.follows_move = response.follows_move();
   for (const auto& [node, incarnation] : response.vouched()) {
     answer.vouched[raft::NodeId(node)] = incarnation;
   }

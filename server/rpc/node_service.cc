@@ -63,6 +63,9 @@ void NodeService::Release() {
 
 void NodeService::Inquire(InquirePool::Call* call) {
   absl::Status status = CheckAddress(call->request().address());
+  if (status.ok() && !call->request().new_address().empty()) {
+    status = CheckAddress(call->request().new_address());
+  }
   if (status.ok() && !rules_.inquire) {
     status = absl::UnavailableError("this server does not accept inquiries");
   }
@@ -72,6 +75,8 @@ void NodeService::Inquire(InquirePool::Call* call) {
   }
   const wire::InquireRequest& request = call->request();
   InquireCall inquiry{request.address(), request.incarnation(), request.map()};
+  inquiry.process = request.process();
+  inquiry.new_address = request.new_address();
   for (const auto& [node, incarnation] : request.incarnations()) {
     inquiry.incarnations[raft::NodeId(node)] = incarnation;
   }
@@ -85,6 +90,8 @@ void NodeService::Inquire(InquirePool::Call* call) {
   call->response().set_met(answer.met);
   call->response().set_is_new(answer.is_new);
   call->response().set_met_as_another(answer.met_as_another);
+  call->response().set_connected(answer.connected);
+  call->response().set_follows_move(answer.follows_move);
   for (const auto& [node, incarnation] : answer.vouched) {
     (*call->response().mutable_vouched())[node.value()] = incarnation;
   }

@@ -27,6 +27,7 @@ struct InquireCall {
   std::string map = {};  // empty: the caller offers none
   PeerIncarnations incarnations = {};
   uint64_t process = 0;
+  std::string new_address = {};  // empty: the caller has not moved
 };
 struct InquireAnswer {
   uint64_t cluster_id = 0;
@@ -37,6 +38,8 @@ struct InquireAnswer {
   bool met_as_another = false;
   uint64_t incarnation = 0;
   PeerIncarnations vouched = {};
+  bool connected = false;
+  bool follows_move = false;
 };
 struct JoinCall {
   uint64_t cluster_id = 0;

@@ -13,10 +13,36 @@
 #include "server/log/logging.h"
 #include "server/membership/map_file.h"
 #include "server/node/console_url.h"
+#include "server/os/bind_address.h"
 #include "server/os/local_address.h"
 
 namespace kv739::server {
 namespace {
+
+bool IsListed(const kv::Address& address, const Configuration& found) {
+  return found.cluster && std::ranges::contains(found.cluster->servers, address,
+                                                &kv::ServerLine::address);
+}
+
+// Whether the file lists `now` in place of `before`.
+bool IsNewNameOf(const kv::Address& before, const kv::Address& now,
+                 const Configuration& found) {
+  return before.port == now.port && !IsListed(before, found) &&
+         IsListed(now, found) && !MeansLoopback(before);
+}
+
+// All servers that have a directory here, of whatever cluster.
+std::vector<OwnedServer> ServersWithData(const std::string& root,
+                                         const CommandLine& line,
+                                         const Settings& settings) {
+  const bool one_root = line.action == CommandLine::Action::kRunSupervisor;
+  std::vector<OwnedServer> owned = FindOwnedServers(root, settings, !one_root);
+  if (!one_root) {
+    std::ranges::move(FindOwnedServers(MembersRoot(root), settings),
+                      std::back_inserter(owned));
+  }
+  return owned;
+}
 
 // A host's only server has its data in the root itself. The others have theirs
 // below the root, or beside it if one server has taken the root. A server that
@@ -32,7 +58,10 @@ std::string DataDirectoryOf(const kv::Address& address, const CommandLine& line,
   std::string beside = DataDirectoryBelow(MembersRoot(root), address);
   if (DataDirectory::HasIdentity(below).value_or(false)) return below;
   if (DataDirectory::HasIdentity(beside).value_or(false)) return beside;
-  if (found.self == address) return root;
+  if (found.self == address ||
+      (owner.ok() && IsNewNameOf(*owner, address, found))) {
+    return root;
+  }
   return found.self || DataDirectory::HasIdentity(root).value_or(false) ? beside
                                                                         : below;
 }
@@ -40,14 +69,8 @@ std::string DataDirectoryOf(const kv::Address& address, const CommandLine& line,
 // The servers that have a directory here and belong to the file's cluster.
 std::vector<OwnedServer> OwnedServersOf(const CommandLine& line,
                                         const Configuration& found) {
-  const bool one_root = line.action == CommandLine::Action::kRunSupervisor;
-  const std::string& root = line.data_root;
   std::vector<OwnedServer> owned =
-      FindOwnedServers(root, found.settings, !one_root);
-  if (!one_root) {
-    std::ranges::move(FindOwnedServers(MembersRoot(root), found.settings),
-                      std::back_inserter(owned));
-  }
+      ServersWithData(line.data_root, line, found.settings);
   std::erase_if(owned, [&](const OwnedServer& server) {
     const auto is_known = [&](const kv::ServerLine& listed) {
       return server.map == nullptr ||
@@ -122,9 +145,59 @@ std::vector<OwnedServer> FindOwnedServers(const std::string& root,
     const kv::NodeInfo* node =
         map != nullptr ? map->FindNode(identity->node) : nullptr;
     servers.push_back({*address, path, map,
-                       node != nullptr && node->state == kv::NodeState::kLeft});
+                       node != nullptr && node->state == kv::NodeState::kLeft,
+                       map != nullptr && map->IsReplaced(identity->node)});
   }
   return servers;
+}
+
+std::string WhyHostWaits(const CommandLine& line, const Configuration& found) {
+  const auto is_here = [](const auto& server) {
+    return IsLocalHost(server.address.host);
+  };
+  const bool runs_all = line.action == CommandLine::Action::kRunSupervisor;
+  if (runs_all ? std::ranges::any_of(found.cluster->servers, is_here)
+               : found.obstacle.empty()) {
+    return "";
+  }
+  std::vector<OwnedServer> owned = ServersWithData(
+      found.data ? found.data.text : line.data_root, line, found.settings);
+  std::erase_if(owned, [&found](const OwnedServer& server) {
+    return server.left && !IsListed(server.address, found);
+  });
+  if ((owned.empty() && !found.settings.cluster_exists) ||
+      (runs_all && std::ranges::any_of(owned, is_here))) {
+    return "";
+  }
+  return absl::StrCat(
+      "waiting for DNS or the network: no server of ", found.cluster_place,
+      " has an address of this host",
+      owned.empty()
+          ? ""
+          : absl::StrCat(", which has the data of ",
+                         owned[0].address.ToString(),
+                         ". If it has moved, list its new address there"));
+}
+
+void LinkMovedDirectories(const CommandLine& line, const Configuration& found) {
+  if (line.cluster.empty() || line.new_cluster) return;
+  const std::string& root = found.data ? found.data.text : line.data_root;
+  for (const OwnedServer& owned : ServersWithData(root, line, found.settings)) {
+    if (owned.left || owned.data == root || owned.map == nullptr) continue;
+    const std::filesystem::path data = owned.data;
+    for (const kv::ServerLine& listed : found.cluster->servers) {
+      if (!IsNewNameOf(owned.address, listed.address, found) ||
+          owned.map->FindNode(listed.address) != nullptr ||
+          !IsLocalHost(listed.address.host)) {
+        continue;
+      }
+      std::error_code exists;
+      std::filesystem::create_directory_symlink(
+          data.filename(),
+          DataDirectoryBelow(data.parent_path(), listed.address), exists);
+      break;
+    }
+  }
 }
 
 absl::Status FindDataRoot(CommandLine* line, Configuration* found) {
@@ -199,11 +272,15 @@ absl::StatusOr<SupervisorConfig> HostSupervisor(
   for (const OwnedServer& owned : OwnedServersOf(line, found)) {
     const auto listed = std::ranges::find_if(
         config.servers, [&](const SupervisedServer& server) {
-          return server.data == owned.data ||
+          std::error_code missing;
+          return std::filesystem::equivalent(server.data, owned.data,
+                                             missing) ||
                  server.address == owned.address.ToString();
         });
     if (listed != config.servers.end()) {
-      listed->left |= owned.left && listed->data == owned.data;
+      // The cluster needs a replaced server's address, so its start must fail.
+      listed->left |=
+          owned.left && !owned.replaced && listed->data == owned.data;
     } else if (!owned.left) {
       config.servers.push_back(config.make(owned.address));
     }

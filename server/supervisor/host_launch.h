@@ -24,6 +24,7 @@ struct OwnedServer {
   std::string data;
   std::shared_ptr<const kv::ClusterMap> map;  // null if it cannot be read
   bool left = false;
+  bool replaced = false;  // it has left, and a member has its address
 };
 
 // The root for servers that are added beside the one in `data`. It is not below
@@ -36,6 +37,14 @@ std::string MembersRoot(const std::string& data);
 std::vector<OwnedServer> FindOwnedServers(const std::string& root,
                                           const Settings& settings,
                                           bool or_in_root = false);
+
+// Why a host that has data must wait: no listed server has one of its addresses
+// yet. Empty if it need not wait.
+std::string WhyHostWaits(const CommandLine& line, const Configuration& found);
+
+// A directory HOST-PORT keeps its server when the cluster file gives that a new
+// host name: the new name becomes a link to it.
+void LinkMovedDirectories(const CommandLine& line, const Configuration& found);
 
 // Without -c, sets the root of the host's data. For --listen auto, where the
 // number of servers may change, also finds the directory of the only one.

@@ -28,6 +28,7 @@
 #include "server/join/data_directory.h"
 #include "server/log/logging.h"
 #include "server/node/node.h"
+#include "server/os/listen_address.h"
 #include "server/os/local_address.h"
 #include "server/os/notify_listener.h"
 #include "server/os/service_manager.h"
@@ -40,6 +41,7 @@ namespace {
 
 constexpr int kExitKilled = 130;  // as a shell tells of Ctrl-C
 constexpr int kExitCannotRun = 127;
+constexpr int kExitSignal = 128;  // plus its number
 constexpr int kRetryPortMs = 500;
 
 sigset_t WatchedSignals() {
@@ -145,6 +147,10 @@ class Supervisor {
     std::unique_ptr<StartPort> port = nullptr;
     kv::Address address =
         kv::Address::Parse(server.address).value_or(kv::Address());
+    // The default ports are among those that Linux gives to connections.
+    Socket reserved_port = ReserveListenPort(address.port);
+    Socket reserved_start_port =
+        ReserveListenPort(kv::StartPortOf(address).port);
   };
 
   bool Waiting() const {
@@ -223,19 +229,20 @@ class Supervisor {
       child->ready |= absl::StartsWith(message->state, "READY=1");
       if (absl::StartsWith(message->state, "EXTEND_TIMEOUT_USEC=")) {
         TellServiceManager(message->state);
+        reported_.clear();
       }
     }
     const bool ready = notifications_->name().empty() ||
                        absl::c_all_of(children_, [](const Child& c) {
                          return c.pid == 0 || c.ready;
                        });
-    if (!ready || signals_.stopping() || std::exchange(reported_ready_, true))
-      return;
-    TellServiceManager(absl::StrCat(
+    if (!ready || signals_.stopping()) return;
+    const std::string state = absl::StrCat(
         "READY=1\nSTATUS=started ", Running(),
         Running() < children_.size() ? absl::StrCat(" of ", children_.size())
                                      : "",
-        children_.size() == 1 ? " server" : " servers"));
+        children_.size() == 1 ? " server" : " servers");
+    if (std::exchange(reported_, state) != state) TellServiceManager(state);
   }
 
   void Wait(int signal_fd, int timeout_ms) {
@@ -295,7 +302,7 @@ class Supervisor {
     }
     child->pid = pid;
     child->waited = std::exchange(child->waits, false);
-    child->told = child->needs_port = false;
+    child->ready = child->told = child->needs_port = false;
     LogInfo(EventType::kServer, "Started server ", child->server.address,
             " as process ", pid, ": ", absl::StrJoin(command, " "));
     return absl::OkStatus();
@@ -484,22 +491,24 @@ class Supervisor {
     for (const Child& child : children_) {
       // One that had ended before was told of then.
       if (signals_.stopping() && child.ended_before_stop) continue;
-      codes.push_back(WIFEXITED(child.wait_status)
-                          ? WEXITSTATUS(child.wait_status)
-                          : static_cast<int>(kExitFailure));
+      const int status = child.wait_status;
+      codes.push_back(WIFEXITED(status) ? WEXITSTATUS(status)
+                                        : kExitSignal + WTERMSIG(status));
     }
     if (codes.empty()) return kExitStopped;
     const bool same =
         absl::c_all_of(codes, [&](int c) { return c == codes.front(); });
-    if (same && codes.front() <= kExitDirectory) return codes.front();
-    return kExitFailure;
+    const bool is_crash = notifications_ && codes.front() > kExitSignal;
+    return same && (codes.front() <= kExitDirectory || is_crash)
+               ? codes.front()
+               : int{kExitFailure};
   }
 
   const SupervisorConfig config_;
   std::unique_ptr<SupervisorSocket> socket_;
   std::deque<Child> children_;  // those of the file, then those added
   std::optional<NotifyListener> notifications_;  // if the manager listens
-  bool reported_ready_ = false;
+  std::string reported_;  // to the manager; empty after a server's own status
   sigset_t old_mask_;
   StopSignals signals_;
   bool killed_ = false;  // the servers, as the user wished

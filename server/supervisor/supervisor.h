@@ -72,7 +72,8 @@ struct SupervisorConfig {
 // Runs them until all have ended and none waits for a start. Exit code: 0 when
 // they were asked to stop and those still running did so in order; 130 when a
 // second Ctrl-C killed them; without a signal the code that all of them ended
-// with last, or 1 when they differ; 3 when another supervisor is not idle.
+// with last, or 1 when they differ; 3 when another supervisor is not idle. A
+// service manager gets 128 plus the signal that has killed them.
 int RunSupervisor(SupervisorConfig config);
 
 // "stopped in order", "data directory in use or damaged", ...

@@ -189,7 +189,11 @@ void Change(Input* in) {
         change = kv::ExchangeNodes{node(), node(), map.epoch};
         break;
       case 16:
-        change = kv::SetAddress{node(), {"other", in->Byte()}};
+        change =
+            kv::SetAddress{.node = node(),
+                           .address = {"other", in->Byte()},
+                           .from = map.nodes.size() > 1 ? map.nodes[0].address
+                                                        : kv::Address()};
         break;
       case 17:
         change = AnyNamespaceChange(in);

@@ -168,6 +168,11 @@ add_test(NAME supervisor_test
 set_tests_properties(supervisor_test PROPERTIES LABELS integration TIMEOUT 400
   SKIP_RETURN_CODE 77 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 
+add_test(NAME systemd_test
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/deployment/systemd.sh ${PROJECT_BINARY_DIR})
+set_tests_properties(systemd_test PROPERTIES LABELS "integration;long" TIMEOUT 1200
+  SKIP_RETURN_CODE 77)
+
 # The acceptance test, and the rules of starting servers on separate hosts.
 function(kv739_hosts_test name labels timeout case)
   add_test(NAME separate_hosts${name}
@@ -179,6 +184,7 @@ kv739_hosts_test("" integration 400 Life.test_one_server_on_each_host)
 kv739_hosts_test(_pages integration 300 Pages)
 kv739_hosts_test(_closing integration 400 Closing)
 kv739_hosts_test(_rules integration 400 Rules)
+kv739_hosts_test(_changes integration 400 Changes)
 kv739_hosts_test(_own_certificates "integration;long" 600 Life.test_own_certificates)
 kv739_hosts_test(_three_each "integration;long" 1800 Life.test_three_servers_on_each_host)
 

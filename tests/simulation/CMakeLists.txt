@@ -17,7 +17,7 @@ set(backup_sources checks/sim_backup_checks.cc machine/sim_backup_storage.cc fau
 set(range_sources checks/sim_index_checks.cc workloads/world_quota.cc workloads/world_ranges.cc workloads/world_session_reads.cc)
 set(workload_sources machine/sim_buffered_store.cc machine/sim_frames.cc checks/sim_redis_keys.cc workloads/world_large_values.cc
   faults/world_catch_up.cc workloads/world_cold_keys.cc workloads/world_overload.cc
-  workloads/world_outages.cc
+  workloads/world_outages.cc faults/world_addresses.cc machine/sim_moves.cc
   checks/world_budgets.cc workloads/world_locks.cc workloads/world_range_deletes.cc workloads/world_redis.cc workloads/world_workload.cc
   machine/sim_redis_listener.cc workloads/world_queues.cc faults/sim_net_faults.cc faults/world_health.cc machine/sim_space.cc
   faults/world_tight_disks.cc machine/sim_script_pool.cc faults/world_sickness.cc faults/world_group_sizes.cc

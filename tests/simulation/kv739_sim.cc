@@ -80,6 +80,7 @@ constexpr RareEvent kRareEvents[] = {
     {"leaders of group 0 deposed", &Result::deposed},
     {"zones lost", &Result::zone_losses},
     {"calls of clones rejected", &Result::copies_rejected},
+    {"addresses changed", &Result::address_changes},
     {"writers slowed for a follower", &Result::slowed_writers},
     {"backlogs on limited links", &Result::backlogs},
     {"writes on full disks", &Result::writes_on_full_disks},

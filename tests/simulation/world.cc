@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "server/replica/replica.h"
 #include "tests/simulation/checks/world_endings.h"
+#include "tests/simulation/faults/world_addresses.h"
 #include "tests/simulation/faults/world_catch_up.h"
 #include "tests/simulation/faults/world_faults.h"
 #include "tests/simulation/faults/world_losses.h"
@@ -147,6 +148,7 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kCatchUp, &NewCatchUp),
         std::pair(Fault::kOverload, &NewOverload),
         std::pair(Fault::kOutages, &NewOutages),
+        std::pair(Fault::kAddresses, &NewAddressChanges),
         std::pair(Fault::kViews, &NewViewReaders)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
@@ -173,6 +175,16 @@ SimServer* World::FindServer(const kv::Address& address) {
   const auto number = static_cast<size_t>(address.port - 5000);
   if (number >= servers_.size()) return nullptr;
   return servers_[number].get();
+}
+
+SimServer* World::ServerAt(const kv::Address& address) {
+  SimServer* const server = FindServer(address);
+  return server != nullptr && server->address() == address ? server : nullptr;
+}
+
+void World::Rename(SimServer* server, std::string host) {
+  file_.servers[server->index()].address.host = host;
+  server->set_host(std::move(host));
 }
 
 std::shared_ptr<const kv::ClusterMap> World::NewestMap() {

@@ -85,7 +85,8 @@ struct Result {
   uint64_t zone_losses = 0;
   uint64_t zone_losses_checked = 0;  // groups that had to serve during one
   uint64_t copies_rejected = 0;      // calls of cloned machines
-  uint64_t backlogs = 0;             // heartbeat intervals of limited links
+  uint64_t address_changes = 0;
+  uint64_t backlogs = 0;        // heartbeat intervals of limited links
   uint64_t sick_checks = 0;     // after the time to recover from a sick server
   uint64_t slowed_writers = 0;  // so that a follower could catch up
   uint64_t obstacles_checked = 0;  // leaders that had to hand over
@@ -191,6 +192,10 @@ class World {
   // Null when nobody has it, or ever had.
   SimServer* FindServer(raft::NodeId id);
   SimServer* FindServer(const kv::Address& address);
+  // Null also when that server has another address by now.
+  SimServer* ServerAt(const kv::Address& address);
+  // Gives a server that is down another host name, also in the cluster file.
+  void Rename(SimServer* server, std::string host);
   // Of the running servers that this is known of; null when there is none.
   std::shared_ptr<const kv::ClusterMap> NewestMap();
   SimServer* LeaderOf(raft::GroupId group);

@@ -112,8 +112,9 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"views", 50, 0},
     {"standby", 60, 0},
     {"demotions", 60, 0},
-    {"overload", 0, 0},  // in one world of fifty
-    {"outages", 0, 0},   // the same
+    {"overload", 0, 0},   // in one world of fifty
+    {"outages", 0, 0},    // the same
+    {"addresses", 0, 0},  // see DrawAddresses()
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -137,6 +138,7 @@ constexpr uint64_t kViewStream = 0x71e3;
 constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr uint64_t kOverloadStream = 0x10ad;
 constexpr uint64_t kOutagesStream = 0x0da7e;
+constexpr uint64_t kAddressStream = 0xadd2e55;
 constexpr std::initializer_list<Fault> kBackupKinds = {
     Fault::kBackups,    Fault::kProgramFaults, Fault::kStorageFaults,
     Fault::kHiddenKeys, Fault::kRestores,      Fault::kNewCluster,
@@ -257,6 +259,32 @@ void KeepAlone(Fault fault, const Options& options, Profile* p) {
   if (options.earlier != nullptr || (options.with & ~alone).any())
     Drop({fault}, p);
   if (p->has(fault)) p->faults = alone;
+}
+
+// In one world of twenty. It keeps the faults that change neither members nor
+// disks, and has clones and strangers.
+void DrawAddresses(const Options& options, Profile* p) {
+  decltype(p->faults) kept;
+  for (const Fault kind :
+       {Fault::kAddresses, Fault::kReusedAddress, Fault::kClonedDirectory}) {
+    kept.set(static_cast<size_t>(kind));
+  }
+  const auto added = kept & ~options.without;
+  for (const Fault kind :
+       {Fault::kLoss, Fault::kDuplicate, Fault::kReorder, Fault::kDelay,
+        Fault::kPartition, Fault::kOneWay, Fault::kKill, Fault::kPowerLoss,
+        Fault::kStep, Fault::kKillAll, Fault::kPause, Fault::kRestart,
+        Fault::kSnapshots, Fault::kClientLoss, Fault::kDelete, Fault::kCas}) {
+    kept.set(static_cast<size_t>(kind));
+  }
+  if (options.with.none() && added[static_cast<size_t>(Fault::kAddresses)] &&
+      sim::SimRandom(options.seed + kAddressStream).Chance(1, 20)) {
+    p->faults.set(static_cast<size_t>(Fault::kAddresses));
+  }
+  if (options.earlier != nullptr || (options.with & ~kept).any()) {
+    Drop({Fault::kAddresses}, p);
+  }
+  if (p->has(Fault::kAddresses)) p->faults = (p->faults & kept) | added;
 }
 
 // A minority may have hardly more than its reserve.
@@ -419,7 +447,8 @@ void DrawGroupSizes(const Options& options, Profile* p) {
   }
   // These allow no change of leader, and know who is in the first group.
   if (p->has(Fault::kColdKeys) || p->has(Fault::kCatchUp) ||
-      p->has(Fault::kOverload) || p->has(Fault::kOutages)) {
+      p->has(Fault::kOverload) || p->has(Fault::kOutages) ||
+      p->has(Fault::kAddresses)) {
     Drop({Fault::kGroupsOfThree, Fault::kResizes}, p);
   }
   // These count on the servers that each group has.
@@ -569,6 +598,7 @@ Profile DrawProfile(const Options& options) {
     }
     KeepAlone(fault, options, &p);
   }
+  DrawAddresses(options, &p);
   Reconcile(options, &p);
   ReconcileTightDisks(options, &health, &p);
   if (p.has(Fault::kPoorMajority)) {

@@ -128,6 +128,7 @@ enum class Fault : uint8_t {
   kDemotions,  // see world_demotions.h
   kOverload,   // see world_overload.h
   kOutages,    // see world_outages.h
+  kAddresses,  // see world_addresses.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

@@ -23,8 +23,9 @@ class WorldTest : public ::testing::Test {
   }
 
   static Result Run(Options options) {
-    // It would replace all other faults of a seed that once found a bug.
+    // They would replace the other faults of a seed that once found a bug.
     options.without.set(static_cast<size_t>(Fault::kOutages));
+    options.without.set(static_cast<size_t>(Fault::kAddresses));
     Result result = Simulate(options);
     EXPECT_EQ(result.failure, "")
         << "seed " << options.seed << ": " << result.profile << "\n"
@@ -96,6 +97,15 @@ TEST_F(WorldTest, StrangersAndObstacles) {
   EXPECT_GT(all.copies_rejected, 0u);
   EXPECT_GT(all.backlogs, 0u);
   EXPECT_EQ(all.obstacles_checked, 2u);
+}
+
+TEST_F(WorldTest, ServersChangeTheirAddresses) {
+  Options options{.seed = 1, .seconds = 30};
+  options.without.set();
+  options.with.set(static_cast<size_t>(Fault::kAddresses));
+  const Result result = Run(options);
+  EXPECT_GT(result.address_changes, 0u);
+  EXPECT_GT(result.copies_rejected, 0u);
 }
 
 TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {

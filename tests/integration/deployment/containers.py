@@ -81,10 +81,11 @@ def mounted(text: str, container: dict[str, Any], directories: dict[str, str]) -
 
 
 def invocation(container: dict[str, Any], metadata: dict[str, Any],
-               directories: dict[str, str]) -> tuple[list[str], dict[str, str]]:
+               directories: dict[str, str], node: str = "") -> tuple[list[str], dict[str, str]]:
     """The command and the variables of a pod's container."""
     fields = {f"metadata.{name}": value for name, value in metadata.items()} | {
         f"metadata.labels['{name}']": value for name, value in metadata.get("labels", {}).items()}
+    fields["spec.nodeName"] = node or f"node-of-{metadata['name']}"
     variables: dict[str, str] = {}
 
     def expand(text: str) -> str:

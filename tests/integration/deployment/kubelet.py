@@ -59,7 +59,8 @@ class Pod:
         self.restarts = item["spec"]["restartPolicy"] == "Always"
         (self.spec,) = item["spec"]["containers"]
         self.is_server = "readinessProbe" in self.spec
-        self.invocation = invocation(self.spec, item["metadata"], directories)
+        self.invocation = invocation(self.spec, item["metadata"], directories,
+                                     item["spec"]["nodeName"])
         self.container = network.add(self.name)
         self.container.start(*self.invocation)
         self.started_at = time.monotonic()

@@ -24,8 +24,8 @@ def unit_value(name: str, unit: str = "kv739d") -> str:
     return re.findall(rf"^{name}=-?(.*)$", text, re.MULTILINE)[0]
 
 
-def address_of(name: str) -> str:
-    return "10.74.0.200" if name == CLIENT else f"10.74.0.{name.removeprefix('db')}"
+def address_of(name: str, subnet: int = 74) -> str:
+    return f"10.{subnet}.0.{200 if name == CLIENT else name.removeprefix('db')}"
 
 
 class Host:
@@ -34,9 +34,7 @@ class Host:
         self.home = self.root / "home"  # where its commands run
         for directory in ("etc/kv739", "run", "lib/kv739", "backups", "home"):
             (self.root / directory).mkdir(parents=True)
-        # Debian gives a host's own name a loopback address.
-        self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {name}\n" + "".join(
-            f"{address_of(other)} {other}\n" for other in site.names if other != name))
+        self.learn_names()
         self.write("/etc/passwd", "".join(f"{user}:x:0:0::/:/bin/sh\n" for user in USERS))
         self.write("/etc/group", "".join(f"{user}:x:0:\n" for user in USERS))
         self.write("/etc/resolv.conf", "nameserver 127.0.0.1\n")
@@ -59,6 +57,19 @@ class Host:
                 f"link set {name} master br0 up")
         self.run(f"ip link set lo up; ip address add {address_of(name)}/24 dev eth0;"
                  " ip link set eth0 up")
+
+    def learn_names(self, subnet: int = 74, domain: str = "") -> None:
+        # Debian gives a host's own name a loopback address.
+        self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {self.name}\n"
+                   + "".join(f"{address_of(other, subnet)} {other}{domain}\n"
+                             for other in self.site.names if other != self.name or domain))
+
+    def forget_names(self) -> None:
+        self.write("/etc/hosts", "127.0.0.1 localhost\n")
+
+    def move_to(self, subnet: int) -> None:
+        self.run("ip -4 address flush dev eth0;"
+                 f" ip address add {address_of(self.name, subnet)}/24 dev eth0")
 
     def write(self, path: str, text: str) -> None:
         if hasattr(self, "init"):

@@ -186,7 +186,15 @@ class Life(HostsCase):
         hosts = list(dict.fromkeys(map(site.host_of, old + new)))
         for host in hosts:
             host.lose_power()
-        self.start_cluster(hosts)
+        # The hosts boot before DNS.
+        for host in hosts:
+            host.forget_names()
+            host.start_service()
+        for host in hosts:
+            host.service.says("waiting for DNS")
+        for host in hosts:
+            host.learn_names()
+        self.wait_until_healthy()
         self.call("round")
         self.assertEqual(self.members(), members)
         self.assertIn("kv739 member file", site.kv739("status").stdout)
@@ -196,6 +204,20 @@ class Life(HostsCase):
         site.app.write(CLUSTER_FILE, site.kv739("member", "file").stdout)
         self.wait_until_healthy()
         self.assertNotIn("kv739 member file", site.kv739("status").stdout)
+        self.call("round")
+        members = self.members()
+        moved = re.sub(r"(?m)^(db\d+):", r"\1.moved:", site.kv739("member", "file").stdout)
+        for host in hosts:
+            self.assertEqual(host.stop_service(), 0)
+
+        # All hosts get new names in another subnet.
+        hosts = list(dict.fromkeys(map(site.host_of, members)))
+        for host in (*hosts, site.app):
+            host.move_to(75)
+            host.learn_names(75, ".moved")
+            host.write(CLUSTER_FILE, moved)
+        self.start_cluster(hosts)
+        self.assertEqual(self.members(), [member.replace(":", ".moved:") for member in members])
         self.call("round")
         for host in hosts:
             self.assertEqual(host.stop_service(), 0)
@@ -429,6 +451,112 @@ class Closing(HostsCase):
             self.wait_until_healthy()
             self.call("round")
             self.call("failures")
+
+
+class Changes(HostsCase):
+    """Names, addresses and disks that come late or change."""
+
+    HOSTS = 4
+
+    def start_three(self) -> list[Host]:
+        hosts = self.set_up_all(SERVERS)
+        self.start_cluster(hosts)
+        self.site.kv739("put", "color", "blue")
+        return hosts
+
+    def has_color(self) -> None:
+        self.wait_until_healthy()
+        self.assertEqual(self.site.kv739("get", "color").stdout.strip(), "blue")
+
+    def test_addresses(self) -> None:
+        site = self.site
+        db1, db2, db3 = self.start_three()
+        db4 = site.hosts["db4"]
+
+        # A copy of a running server is rejected, whether it is to be added or to move.
+        db3.stop_service()
+        shutil.copytree(db3.root / "lib/kv739/data", db4.root / "lib/kv739/data")
+        self.start_cluster([db3])
+        for servers, why in ((SERVERS, "replace db3:50051 by"), (SERVERS[:2], "still running")):
+            self.set_up(db4, [*servers, "db4:50051"])
+            db4.start_service()
+            self.assertEqual(db4.service.says(why).wait(fixture.TIMEOUT_S), 3)
+
+        # A name that the others cannot resolve is reported, and the server goes on serving.
+        db1.stop_service()
+        db1.run(f"echo {address_of('db1')} kv1 >>/etc/hosts")
+        db1.write(CLUSTER_FILE, "kv1:50051\ndb2:50051\ndb3:50051\n")
+        db1.start_service()
+        fixture.wait_for("a report", lambda: "can resolve and reach the new address"
+                         in site.kv739("status", may_fail=True).stdout)
+        self.assertEqual(self.members(), SERVERS)
+        for host in (db2, db3, site.app):
+            host.run(f"echo {address_of('db1')} kv1 >>/etc/hosts")
+        db1.service.says("has moved from db1:50051 to kv1:50051")
+        self.has_color()
+
+        # The name stays, and gets another address.
+        db1.run("ip address add 10.74.0.101/24 dev eth0")
+        for host in (db1, db2, db3, site.app):
+            host.run("sed 's/.* kv1$/10.74.0.101 kv1/' /etc/hosts >hosts; cat hosts >/etc/hosts")
+        db1.service.says("restarting to listen there")
+        self.has_color()
+
+    def test_disks(self) -> None:
+        site = self.site
+        data = "/var/lib/kv739/data"
+        mount = f"mount --bind /var/lib/disk {data}"
+        for host in self.set_up_all(SERVERS):
+            host.run(f"mkdir {data} /var/lib/disk; {mount}")
+        hosts = db1, db2, _ = self.start_three()
+
+        # All hosts boot without their disks, and one of them gets its WAL last.
+        for host in hosts:
+            host.stop_service()
+            host.write(SETTINGS, "membership.cluster_exists: true\n")
+            host.run(f"umount {data}")
+        db2.run("mv /var/lib/disk/wal /var/lib; mkdir /var/lib/disk/wal")
+        for host in hosts:
+            host.start_service()
+        for host in hosts:
+            host.service.says("membership.cluster_exists is set")
+        for host in hosts:
+            host.run(mount)
+        db2.service.says("is its disk mounted?")
+        db2.run(f"mount --bind /var/lib/wal {data}/wal")
+        self.has_color()
+
+        # One host is rebuilt without its disk, which then returns.
+        db1.stop_service()
+        db1.run(f"umount {data}")
+        db1.start_service()
+        db1.service.says("joined the cluster")
+        self.has_color()
+        db1.stop_service()
+        db1.run(mount)
+        for _ in range(2):
+            db1.start_service()
+            self.assertEqual(db1.service.says("No data was deleted").wait(fixture.TIMEOUT_S), 2)
+            self.assertNotIn("deleted the replica", db1.service.output())
+        db1.run(f"umount {data}")
+        self.start_cluster([db1])
+        self.assertEqual(site.kv739("get", "color").stdout.strip(), "blue")
+
+    def test_an_empty_single_server_joins_the_cluster_that_calls_it(self) -> None:
+        site = self.site
+        db1, *others = self.set_up_all(SERVERS)
+        single = "exec kv739d --single --no-supervisor --listen db1:50051 --data data"
+        first = site.spawn(db1.command(single)).says("console: ")
+        for host in others:
+            site.spawn(host.command(
+                f"exec kv739d --join --peers db1:50051 --listen {host.name}:50051 --data data"))
+        fixture.wait_for("three voters", lambda: "can lose 1 server"
+                         in site.kv739("status", may_fail=True).stdout)
+        site.kv739("put", "color", "blue")
+        first.kill_with_children()
+        db1.run("rm -r data")
+        site.spawn(db1.command(single)).says("joined the cluster")
+        self.has_color()
 
 
 class Rules(HostsCase):

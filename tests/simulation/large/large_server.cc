@@ -51,7 +51,8 @@ void LargeCluster::Server::Start(server::StartOptions options) {
   parts.clock = &clock_;
   parts.seed = random_.Next();
   parts.after = std::bind_front(&Server::After, this);
-  parts.inquire = [this](const kv::Address& to, auto reply) {
+  parts.inquire = [this](const kv::Address& to, const kv::Address& /*own*/,
+                         auto reply) {
     ++cluster_->inquiries_;
     Request<server::InquiryReply>(to, reply, [this](Server* other, auto back) {
       other->AnswerInquiry(info_.address, back);

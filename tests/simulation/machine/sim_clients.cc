@@ -139,11 +139,17 @@ void SimClient::Begin() {
   client::Engine::Options options;
   options.seed = random_.Next();
   if (engine_ == nullptr) {
-    engine_ = std::make_unique<client::Engine>(world_->first_map(), options);
+    engine_ = std::make_unique<client::Engine>(
+        kv::InitialClusterMap(world_->file()), options);
   }
   workers_.clear();
   workers_.resize(world_->profile().workers);
   for (size_t i = 0; i < workers_.size(); ++i) Next(static_cast<int>(i));
+}
+
+void SimClient::ReadFileAgain() {
+  if (engine_ == nullptr) return;
+  engine_->SetFileMap(kv::InitialClusterMap(world_->file()));
 }
 
 void SimClient::TakeOver(SimClient* earlier) {
@@ -460,7 +466,7 @@ void SimClient::Tick() {
 
 SimServer* SimClient::ServerOf(client::NodeIndex node) {
   const auto address = kv::Address::Parse(engine_->router().AddressOf(node));
-  return address.ok() ? world_->FindServer(*address) : nullptr;
+  return address.ok() ? world_->ServerAt(*address) : nullptr;
 }
 
 void SimClient::Broken(client::NodeIndex node) {

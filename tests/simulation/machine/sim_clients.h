@@ -50,6 +50,8 @@ class SimClient {
   // that one's map and sessions.
   void TakeOver(SimClient* earlier);
 
+  void ReadFileAgain();
+
   // Rises with each crash, which loses the token.
   uint64_t life() const { return life_; }
   // Null while the client is down.

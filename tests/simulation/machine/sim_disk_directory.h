@@ -39,8 +39,9 @@ class SimDirectory : public server::DataDirectory {
     return absl::OkStatus();
   }
   server::PeerIncarnations Vouched() const override { return vouched_; }
-  absl::Status SaveAddress(const std::string& /*address*/) override {
-    return absl::UnimplementedError("simulated servers keep their addresses");
+  absl::Status SaveAddress(const std::string& address) override {
+    identity_.address = address;
+    return absl::OkStatus();
   }
   bool initialized() const override { return initialized_; }
   absl::Status MarkInitialized() override {

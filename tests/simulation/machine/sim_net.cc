@@ -250,9 +250,10 @@ void SimNet::Try(int a, int b) {
            Wants(from.index(), to.index()) && CanOpen(from.index(), to.index());
   };
   auto accepts = [](SimServer& server, SimServer& peer) {
-    return server.directory()
-        .CheckPeer(peer.id(), peer.directory().identity().incarnation)
-        .ok();
+    return !server.Misses(peer) &&
+           server.directory()
+               .CheckPeer(peer.id(), peer.directory().identity().incarnation)
+               .ok();
   };
   if (!one.running() || !two.running() || one.paused() || two.paused() ||
       CutOff(a, b) || !(dials(one, two) || dials(two, one)) ||

@@ -217,6 +217,7 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
       life_ % 4 == 1) {
     disk_->store.DieAfterIngestion([this] { Doom(true); });
   }
+  if (world_->profile().has(Fault::kAddresses)) StartKeeper();
   world_->net().ServerUp(index_);
   Tick();
 }

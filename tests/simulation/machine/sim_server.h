@@ -20,6 +20,7 @@
 #include "client/engine/engine.h"
 #include "kv/cluster/cluster_map.h"
 #include "server/host/host.h"
+#include "server/join/address_keeper.h"
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
 #include "tests/simulation/checks/sim_checks.h"
@@ -89,6 +90,7 @@ class SimServer {
 
   int index() const { return index_; }
   const kv::Address& address() const { return address_; }
+  void set_host(std::string host) { address_.host = std::move(host); }
   State state() const { return state_; }
   bool running() const {
     return state_ == State::kRunning || state_ == State::kStopping;
@@ -149,6 +151,12 @@ class SimServer {
   bool gone() const { return gone_; }
   bool joins() const { return join_; }
   bool later() const { return later_; }
+
+  // ---- new addresses; in sim_moves.cc ----
+  // Whether it would look for `peer` at another address than that one has.
+  bool Misses(const SimServer& peer);
+  // Whether it follows a process of `member`, or a copy of it, to `to`.
+  bool FollowMove(SimServer* member, const kv::Address& to);
 
   // ---- faults ----
   // Dies in the middle of a write to its disk, soon.
@@ -214,6 +222,9 @@ class SimServer {
     std::unique_ptr<Jobs> readers;
     std::unique_ptr<Fetcher> fetcher;
     std::unique_ptr<server::Host> host;
+    std::unique_ptr<server::AddressKeeper> keeper;
+    // By member: the address in the map, and the one that replaces it.
+    std::map<raft::NodeId, std::pair<kv::Address, kv::Address>> moves;
     bool saving_map = false;
     uint64_t ticks = 0;
     uint64_t epoch = 0;  // last seen
@@ -243,6 +254,9 @@ class SimServer {
   void AnswerJoin(const server::JoinQuestion& question,
                   const SimStart::Reply<server::JoinReply>& reply);
   size_t FullMeshServers() const;
+  bool IsConnected(raft::NodeId peer);
+  void StartKeeper();
+  void KeepAddress();
   // The rest of a start, once it is known who this is.
   void Serve(std::shared_ptr<const kv::ClusterMap> map,
              const kv::ClusterMap& first);
@@ -264,7 +278,7 @@ class SimServer {
 
   World* const world_;
   const int index_;
-  const kv::Address address_;
+  kv::Address address_;
   const bool later_;
   SimClock clock_;
   bool upgraded_;  // writes the newest format

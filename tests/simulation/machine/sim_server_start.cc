@@ -17,7 +17,7 @@ template <typename T>
 void RequestAt(World* world, int from, const kv::Address& to,
                SimStart::Reply<T> reply,
                std::function<void(SimServer*, SimStart::Reply<T>)> handle) {
-  SimServer* const other = world->FindServer(to);
+  SimServer* const other = world->ServerAt(to);
   if (other == nullptr) return;
   world->net().Carry(from, other->index(), 200, [=] {
     handle(other, [=](absl::StatusOr<T> got) {
@@ -63,10 +63,11 @@ void SimServer::BeginStart() {
   parts.clock = &clock_;
   parts.seed = world_->random().Next();
   parts.after = std::bind_front(&SimServer::After, this);
-  parts.inquire = [this](const kv::Address& to, auto reply) {
+  parts.inquire = [this](const kv::Address& to, const kv::Address& own,
+                         auto reply) {
     RequestAt<server::InquiryReply>(world_, index_, to, reply,
-                                    [this](SimServer* other, auto back) {
-                                      other->AnswerInquiry(address_, back);
+                                    [own](SimServer* other, auto back) {
+                                      other->AnswerInquiry(own, back);
                                     });
   };
   parts.join = [this](const kv::Address& to, const auto& question, auto reply) {
@@ -107,13 +108,21 @@ void SimServer::OnStartEnded(
   StartAfter(kSecond);
 }
 
+bool SimServer::IsConnected(raft::NodeId peer) {
+  return peer == id() || world_->net().Connected(index_, peer);
+}
+
 void SimServer::AnswerInquiry(
     const kv::Address& from,
     const SimStart::Reply<server::InquiryReply>& reply) {
   if (start_ != nullptr) return reply(start_->announcement());
   if (!running()) return reply(absl::UnavailableError("refused"));
   Deliver([this, from, reply] {
-    reply(server::HandleInquiry(*maps(), directory(), from.ToString()));
+    server::InquiryReply answer =
+        server::HandleInquiry(*maps(), directory(), from.ToString());
+    const kv::NodeInfo* const node = answer.map->FindNode(from);
+    answer.connected = node != nullptr && IsConnected(node->id);
+    reply(answer);
   });
 }
 
@@ -125,9 +134,8 @@ void SimServer::AnswerJoin(const server::JoinQuestion& question,
         question, maps(),
         [&](const kv::DirectoryChange& change, server::DirectoryDone done) {
           const absl::Status free = server::CheckAddressIsFree(
-              *maps()->Get(), question.node, [this](raft::NodeId peer) {
-                return peer == id() || world_->net().Connected(index_, peer);
-              });
+              *maps()->Get(), question.node,
+              std::bind_front(&SimServer::IsConnected, this));
           if (!free.ok()) return done({free, 0, ""});
           host()->ProposeDirectoryChange(change, std::move(done));
         },

@@ -58,10 +58,9 @@ void SimStart::Step(server::StartEvent event) {
   if (!step.vouched.empty()) directory.SaveVouched(step.vouched).IgnoreError();
   if (step.map != nullptr) directory.SaveMap(step.map);
   if (auto& announce = step.announce) {
-    announcement_ = server::InquiryReply{
-        .map = std::make_shared<kv::ClusterMap>(std::move(announce->file)),
-        .is_new = true,
-        .incarnation = announce->incarnation};
+    announcement_ = server::ReplyWhileWaiting(
+        std::make_shared<kv::ClusterMap>(std::move(announce->file)),
+        announce->incarnation);
   }
   for (const auto& line : step.log) {
     server::Log(line.level, line.type, line.text);
@@ -93,7 +92,7 @@ void SimStart::Send(const server::StartStep& step) {
                     join->timeout, [this](auto got) { Step(std::move(got)); }));
   }
   for (const server::Inquiry& inquiry : step.inquiries) {
-    parts_.inquire(inquiry.to,
+    parts_.inquire(inquiry.to, inquiry.own,
                    WithTimeout<server::InquiryReply>(
                        inquiry.timeout, [this, n = inquiry.number](auto got) {
                          --in_flight_;

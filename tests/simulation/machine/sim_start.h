@@ -29,7 +29,8 @@ class SimStart : public std::enable_shared_from_this<SimStart> {
     uint64_t seed = 0;
     // Runs a task in the server's process.
     std::function<void(uint64_t delay, Task)> after;
-    std::function<void(const kv::Address& to, Reply<server::InquiryReply>)>
+    std::function<void(const kv::Address& to, const kv::Address& own,
+                       Reply<server::InquiryReply>)>
         inquire;
     std::function<void(const kv::Address& to, const server::JoinQuestion&,
                        Reply<server::JoinReply>)>

@@ -36,6 +36,10 @@ containers:
         valueFrom:
           fieldRef:
             fieldPath: metadata.name
+      - name: KV739_MACHINE
+        valueFrom:
+          fieldRef:
+            fieldPath: spec.nodeName
       # Kubernetes 1.35 copies this label from the node. Before, it is empty.
       - name: KV739_ZONE
         valueFrom:

@@ -1127,6 +1127,9 @@ TEST(DirectoryCodec, TheChangesForFilesKeepTheirBytes) {
             "01260100000000000000eb31");
   EXPECT_EQ(hex(SetKeptSpares{3}), "012703");
   EXPECT_EQ(hex(AddRevocations{{"ab"}}), "012801026162");
+  EXPECT_EQ(hex(SetAddress{raft::NodeId(1), {"b", 4}, 5, 6, {"a", 3}}),
+            "012901000000000000000162040506016103");
+  EXPECT_EQ(hex(SetMachine{raft::NodeId(1), "m"}), "012a0100000000000000016d");
 }
 
 TEST(DirectoryCodec, MovesThatMakeNoSenseAreRefused) {

@@ -43,6 +43,8 @@ TEST(OldRules, EachChangeIsRejectedBelowItsLevel) {
       {ChangeStandby{}, 14},
       {SpreadOverHosts{}, 14},
       {SetGroupSize{3}, 14},
+      {SetAddress{.from = {"h", 1}}, 15},
+      {SetMachine{}, 15},
       {SetKeptSpares{1}, 15}};
   for (const auto& [change, level] : levels) {
     const ClusterMap below = MapAt(level - 1);

@@ -282,8 +282,8 @@ TEST_F(ConfigurationTest, ListenAutoIsTheServerOfThisHost) {
   EXPECT_EQ(several->data.text, "here");
   Write("c.conf", "203.0.113.1:1\n203.0.113.2:2\n203.0.113.3:3\n");
   EXPECT_THAT(
-      ErrorOf(flags),
-      HasSubstr("--listen: no server of DIR/c.conf has an address of "
+      Load(flags).value().obstacle,
+      HasSubstr("/c.conf has an address of "
                 "this host: 203.0.113.1:1, 203.0.113.2:2, 203.0.113.3:3."));
 }
 
@@ -299,8 +299,10 @@ TEST_F(ConfigurationTest, ListenAutoFindsThisHostAmongThePeers) {
       Load({"--listen", "auto", "--peers", kPeersOfThree, "--id", "3"});
   ASSERT_TRUE(by_id.ok()) << by_id.status();
   EXPECT_EQ(by_id->self->ToString(), "localhost:10003");
-  EXPECT_THAT(ErrorOf({"--listen", "auto", "--peers",
-                       "203.0.113.1:1,203.0.113.2:2,203.0.113.3:3"}),
+  EXPECT_THAT(Load({"--listen", "auto", "--peers",
+                    "203.0.113.1:1,203.0.113.2:2,203.0.113.3:3"})
+                  .value()
+                  .obstacle,
               HasSubstr("no server of --peers has an address of this host"));
 }
 

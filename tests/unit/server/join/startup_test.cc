@@ -7,6 +7,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -35,7 +36,8 @@ class StartupTest : public ::testing::Test {
                 const std::function<Reply(uint16_t port)>& reply_of) {
     map_ = std::make_shared<const kv::ClusterMap>(
         kv::InitialClusterMap(options_.cluster));
-    Startup startup(options_, {}, &random_, {});
+    Startup startup(options_, stored_, &random_, {});
+    if (call_) startup.OnCall(*call_);
     std::deque<StartEvent> events(1);
     for (elapsed_ = {}; elapsed_ < limit; events.pop_front()) {
       StartStep step = startup.Next(absl::UnixEpoch() + elapsed_, events[0]);
@@ -70,6 +72,8 @@ class StartupTest : public ::testing::Test {
   }
 
   StartOptions options_;
+  StoredIdentity stored_;
+  std::optional<MemberCall> call_;
   sim::SimRandom random_{1};
   std::shared_ptr<const kv::ClusterMap> map_;
   absl::Duration elapsed_;
@@ -165,6 +169,105 @@ TEST_F(StartupTest, ALateServerTakesTheRunningClustersHashTags) {
   const kv::ClusterMap& first = (*step.decision)->first;
   EXPECT_EQ(first.cluster_id, running.cluster_id);
   EXPECT_EQ(first.slot_function, kv::SlotFunction::kHash);
+}
+
+// This is h:10 of h:10 to h:12. `running_` is the map of their cluster.
+class ThreeServersTest : public StartupTest {
+ protected:
+  ThreeServersTest() {
+    options_.cluster.servers.resize(3);
+    options_.listen.port = 10;
+    *running_ = kv::InitialClusterMap(options_.cluster);
+    running_->feature_level = kv::kFeatureLevel;
+    running_->generation = 5;
+    running_->epoch = 2;
+  }
+
+  // The server has its data, and its file gives it the port 20.
+  void Move() {
+    stored_ = {Identity{running_->cluster_id, running_->nodes[0].id, "h:10"},
+               true, running_};
+    options_.listen.port = options_.cluster.servers[0].address.port = 20;
+  }
+  Reply Member(bool connected = false) const {
+    return InquiryReply{.map = running_, .met = true, .connected = connected};
+  }
+  static std::string ErrorOf(const StartStep& step) {
+    return step.decision ? std::string(step.decision->status().message()) : "";
+  }
+
+  const std::shared_ptr<kv::ClusterMap> running_ =
+      std::make_shared<kv::ClusterMap>();
+};
+
+TEST_F(ThreeServersTest, ACreatorListensFirst) {
+  options_.listen_time = absl::Seconds(4);
+  const auto all_new = [&](uint16_t /*port*/) { return New(); };
+  EXPECT_TRUE(
+      Decides(Run(absl::Minutes(1), all_new), StartDecision::Kind::kBegin));
+  EXPECT_GE(elapsed_, options_.listen_time);
+  call_ = {"far", nullptr};
+  EXPECT_FALSE(Run(absl::Minutes(1), all_new).decision);
+  call_ = {"far", running_};
+  EXPECT_TRUE(
+      Decides(Run(absl::Minutes(1), all_new), StartDecision::Kind::kJoin));
+  options_.new_cluster = true;
+  EXPECT_TRUE(
+      Decides(Run(absl::Seconds(1), all_new), StartDecision::Kind::kBegin));
+}
+
+TEST_F(ThreeServersTest, ADeclaredClusterIsJoinedButNeverCreated) {
+  options_.cluster_exists = true;
+  EXPECT_FALSE(
+      Run(absl::Minutes(1), [&](uint16_t /*port*/) { return New(); }).decision);
+  EXPECT_TRUE(Decides(
+      Run(absl::Minutes(1), [&](uint16_t /*port*/) { return Member(); }),
+      StartDecision::Kind::kJoin));
+}
+
+TEST_F(ThreeServersTest, AMoveWaitsForAnotherMember) {
+  Move();
+  // Its old name leads to its own port.
+  EXPECT_FALSE(Run(absl::Minutes(5), [&](uint16_t port) {
+                 return port == 10 ? Member() : Silent();
+               }).decision);
+  const StartStep step = Run(absl::Minutes(1), [&](uint16_t port) {
+    return port == 12 ? Member() : Silent();
+  });
+  ASSERT_TRUE(Decides(step, StartDecision::Kind::kResume));
+  EXPECT_EQ((*step.decision)->self.id, running_->nodes[0].id);
+  EXPECT_EQ((*step.decision)->self.address, options_.listen);
+}
+
+TEST_F(ThreeServersTest, ACopyOfAConnectedMemberDoesNotMove) {
+  Move();
+  EXPECT_THAT(ErrorOf(Run(absl::Minutes(1),
+                          [&](uint16_t port) {
+                            return port == 10
+                                       ? Silent()
+                                       : Member(/*connected=*/port == 11);
+                          })),
+              ::testing::HasSubstr("still running, as h:11 reports"));
+}
+
+TEST_F(ThreeServersTest, AFileOfAnotherClusterIsNoMove) {
+  Move();
+  EXPECT_THAT(ErrorOf(Run(absl::Minutes(1),
+                          [&](uint16_t port) {
+                            return port == 10 ? Silent() : New();
+                          })),
+              ::testing::HasSubstr("in the cluster file belong to cluster"));
+}
+
+TEST_F(ThreeServersTest, TheOriginalStaysOutAfterItsCopyHasMoved) {
+  Move();
+  running_->nodes[0].address.port = 30;
+  options_.listen.port = options_.cluster.servers[0].address.port = 10;
+  const StartStep step =
+      Startup(options_, stored_, &random_,
+              {[](const std::string& host) { return std::vector{host}; }})
+          .Next(absl::UnixEpoch(), {});
+  EXPECT_THAT(ErrorOf(step), ::testing::HasSubstr("has this server at h:30"));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_format.h"
+#include "kv/cluster/zone_layout.h"
 
 namespace kv739::server {
 namespace {
@@ -25,7 +26,8 @@ class OwnReportsTest : public ::testing::Test {
 
   // Applies the reports of the first server, and returns their number.
   size_t Report(const std::vector<std::string>& listed) {
-    const auto changes = OwnReports(map_, map_.nodes[0].id, file_, listed);
+    const auto changes =
+        OwnReports(map_, map_.nodes[0].id, file_, listed, machine_);
     for (const kv::DirectoryChange& change : changes) {
       const auto sent =
           kv::DecodeDirectoryChange(kv::EncodeDirectoryChange(change));
@@ -37,6 +39,7 @@ class OwnReportsTest : public ::testing::Test {
 
   kv::ClusterFile file_;
   kv::ClusterMap map_;
+  std::string machine_;
 };
 
 TEST_F(OwnReportsTest, ThePortAndTheRevocationsAreStoredOnce) {
@@ -45,6 +48,17 @@ TEST_F(OwnReportsTest, ThePortAndTheRevocationsAreStoredOnce) {
   EXPECT_EQ(Report({Id(2)}), 0u);
   EXPECT_EQ(Report({Id(1)}), 1u);
   EXPECT_THAT(map_.revocations, ::testing::ElementsAre(Id(1), Id(2)));
+}
+
+TEST_F(OwnReportsTest, NamesOnOneMachineAreOneHost) {
+  EXPECT_EQ(kv::GroupsAtHostRisk(map_, "b"), 0u);
+  machine_ = "b";
+  EXPECT_EQ(Report({}), 2u);
+  EXPECT_EQ(Report({}), 0u);
+  EXPECT_EQ(kv::GroupsAtHostRisk(map_, "b"), 1u);
+  machine_.clear();
+  Report({});
+  EXPECT_EQ(kv::GroupsAtHostRisk(map_, "b"), 0u);
 }
 
 TEST_F(OwnReportsTest, AServerThatItsFileLacksKeepsItsPort) {
