@@ -493,6 +493,7 @@ class Changes(HostsCase):
         for host in (db2, db3, site.app):
             host.run(f"echo {address_of('db1')} kv1 >>/etc/hosts")
         db1.service.says("has moved from db1:50051 to kv1:50051")
+        site.app.write(CLUSTER_FILE, site.kv739("member", "file").stdout)
         self.has_color()
 
         # The name stays, and gets another address.
