@@ -28,8 +28,10 @@ fi
 add() {
   local library
   install -D "$2" "$1${3:-$2}"
+  # Some are outside the loader's default path, such as those of another compiler.
   for library in $(ldd "$2" 2>/dev/null | grep -o '/[^ ]*'); do
     [[ -e $1$library ]] || install -D "$library" "$1$library"
+    [[ -e $1/usr/lib/${library##*/} ]] || ln -s "$library" "$1/usr/lib"
   done
 }
 

@@ -39,16 +39,19 @@ class AddressChanges : public Workload {
            directory.identity().address == server.address().ToString();
   }
 
-  // An operator lets a server's move end before its next one.
+  // An operator lets a server's move end before its next one, and restarts it
+  // so that it reads the others' new addresses.
   void MoveSome() {
     if (world_->calm()) return;
     After(random_.Between(3, 12) * kSecond, [this] { MoveSome(); });
     const bool all = random_.Chance(1, 2);
     const std::string host = absl::StrCat("net", ++rounds_);
     for (const auto& server : world_->servers()) {
-      if (!HasArrived(*server) || !(all || random_.Chance(1, 3))) continue;
+      const bool has_arrived = HasArrived(*server);
+      if (has_arrived && !all && !random_.Chance(1, 3)) continue;
       server->Crash(/*power_loss=*/random_.Chance(1, 2),
                     random_.Between(200, 4'000) * kMillisecond);
+      if (!has_arrived) continue;
       world_->journal().Note("new address", server->index(), rounds_);
       world_->Rename(server.get(), host);
       ++world_->result().address_changes;
