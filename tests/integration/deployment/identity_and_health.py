@@ -112,7 +112,7 @@ class Identity(Case):
         for n in (1, 2):
             self.set(n, "owner", "ours")
         self.kill(0, wipe=True)
-        self.start(0, "--single", "--no-supervisor")
+        self.start(0, "--single", "--no-supervisor", "--new-cluster")
         self.set(0, "owner", "theirs")
         self.await_problem(f"{self.names[0]} belongs to another cluster")
         for turn in range(6):
@@ -144,8 +144,12 @@ class Identity(Case):
             self.start(n, "--join")
             self.set(n, "owner", "previous")
         self.kill(0, 1, 2, wipe=True)
+        # The two servers that the file does not list keep these from creating a cluster.
+        for server in [self.start(n) for n in range(3)]:
+            server.says("waiting to join")
+        self.kill(0, 1, 2, wipe=True)
         for n in range(3):
-            self.start(n)
+            self.start(n, "--new-cluster")
         self.set(0, "owner", "current")
         self.await_problem(f"a stranger on host {self.hosts[3].address}")
         self.assertNotEqual(self.redis(3, "GET", "owner"), "current")

@@ -70,6 +70,10 @@ install -D -t "$root/usr/share/kv739" "$sources/config/backup.env"
 install "$here/systemd_guest.sh" "$root/usr/bin/guest"
 for name in sysinit basic network-online; do echo '[Unit]' >"$units/$name.target"; done
 printf '[Service]\nExecStart=/usr/bin/guest\nExecStopPost=systemctl poweroff -ff\n' >"$units/guest.service"
+# There is no journal, and the sandbox has no console.
+for name in kv739d kv739-backup@; do
+  printf '[Service]\nStandardOutput=append:/run/log.txt\n' | install -D -m 644 /dev/stdin "$units/$name.service.d/log.conf"
+done
 echo 'root:x:0:0::/:/bin/sh' >"$root/etc/passwd"
 echo 'root:x:0:' >"$root/etc/group"
 printf '%s: files\n' passwd group hosts >"$root/etc/nsswitch.conf"
@@ -79,6 +83,7 @@ echo 0123456789abcdef0123456789abcdef >"$root/etc/machine-id"
 
 timeout 1000 qemu-system-x86_64 -accel tcg -cpu max -m 3G -nic none -display none -no-reboot \
   -serial "file:$work/console" -kernel "$kernel" -initrd "$work/initrd" \
-  -append 'console=ttyS0 quiet panic=-1 systemd.unit=guest.service systemd.default_standard_output=tty' || true
+  -append "console=ttyS0 quiet panic=-1 systemd.unit=guest.service systemd.log_target=console \
+    systemd.log_level=info systemd.default_standard_output=tty" || true
 cat "$work/console"
 grep -q 'guest: all steps have passed' "$work/console"

@@ -2,12 +2,16 @@
 # What systemd.sh runs in its guest, as a service.
 set -eu
 data=/var/lib/kv739/data
+trap 'cat /run/log.txt' EXIT
 
 await() {
   echo "guest: waiting for: $*"
   tries=0
   until "$@" >/dev/null 2>&1; do
-    [ $((tries += 1)) -lt 120 ] || { systemctl --no-pager status 'kv739*'; exit 1; }
+    if [ $((tries += 1)) -ge 120 ] || shows Result start-limit-hit; then
+      systemctl --no-pager status 'kv739*'
+      exit 1
+    fi
     sleep 1
   done
 }
