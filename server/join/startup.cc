@@ -250,8 +250,7 @@ void Startup::Resume() {
   const bool was_single = kv::BeganAsSingle(identity.cluster_id, identity.node);
   const bool same = file_map_->cluster_id == identity.cluster_id;
   // All other servers may have moved.
-  if (!same && MayChangeAddresses() && !FileNamesAnother(*saved_) &&
-      !IsAlone(*saved_, identity.node)) {
+  if (!same && MayChangeAddresses() && !FileNamesAnother(*saved_)) {
     return AskMembers();
   }
   if (!same &&
@@ -294,7 +293,9 @@ bool Startup::MayChangeAddresses() const {
     return false;
   }
   const kv::NodeInfo* const node = saved_->FindNode(identity_.value().node);
-  return node != nullptr && node->state != kv::NodeState::kLeft;
+  // The other servers in the file of a lone member belong to another cluster.
+  return node != nullptr && node->state != kv::NodeState::kLeft &&
+         (!IsAlone(*saved_, node->id) || file_map_->nodes.size() == 1);
 }
 
 // A file that lists both addresses means a further server, on a cloned disk.
