@@ -45,6 +45,10 @@ constexpr auto kIsOldRaise = [](auto& c) {
 constexpr auto kForm = [](auto& c) {
   return Seq(c.id, Fixed(c.seed), NodeList(c.target));
 };
+constexpr auto kAddress = [](auto& c) {
+  return Seq(Fixed(c.node), c.address.host, c.address.port, c.metrics_port,
+             c.http_port);
+};
 constexpr auto kNothing = [](auto& /*change*/) { return Seq(); };
 
 // The tags are on disk and on the wire.
@@ -88,8 +92,9 @@ constexpr auto kChange = [](auto& change) {
     Case<SetZone>(25, [](auto& c) { return Seq(Fixed(c.node), c.zone); }),
     Case<SetLeaderZone>(26, [](auto& c) { return Seq(c.zone); }),
     Case<ExchangeNodes>(27, [](auto& c) { return Seq(Fixed(c.first), Fixed(c.second), c.epoch); }),
-    Case<SetAddress>(28, [](auto& c) {
-      return Seq(Fixed(c.node), c.address.host, c.address.port, c.metrics_port, c.http_port); }),
+    Case<SetAddress>(28, kAddress, [](auto& c) { return c.from == Address(); }),
+    Case<SetAddress>(41, [](auto& c) { return Seq(kAddress(c), c.from.host, c.from.port); }),
+    Case<SetMachine>(42, [](auto& c) { return Seq(Fixed(c.node), c.machine); }),
     Case<AddNamespace>(29, kOneField),
     Case<ChangeNamespace>(30, kOneField),
     Case<RemoveNamespace>(31, kOneField),
@@ -102,7 +107,7 @@ constexpr auto kChange = [](auto& change) {
     Case<NoteAllHaveRun>(37, kNothing),
     Case<SetRespPort>(38, [](auto& c) { return Seq(Fixed(c.node), c.port); }),
     Case<SetKeptSpares>(39, [](auto& c) { return Seq(c.count); }),
-    Case<SetRedisPrefix>(45, [](auto& c) { return AtMost(c.prefix, RedisPrefix::kLast); }),
+    Case<SetRedisPrefix>(43, [](auto& c) { return AtMost(c.prefix, RedisPrefix::kLast); }),
     Case<AddRevocations>(40, [](auto& c) { return List(c.ids, kOneField, kMaxRevocations); })));
   // clang-format on
 };

@@ -130,6 +130,7 @@ enum class Fault : uint8_t {
   kOutages,    // see world_outages.h
   kKeyIndex,   // of all keys; see world_ranges.h
   kBatches,    // and updates, for the applications; see world_batches.h
+  kAddresses,  // see world_addresses.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);
