@@ -26,7 +26,7 @@ struct BackupOptions {
   bool keep_feed = false;         // of CreateBackup()
   uint64_t bytes_per_second = 0;  // of a base; 0: only give way to clients
   uint64_t patience_ms = 60'000;
-  bool new_cluster = false;  // accept a cluster that is unrelated to the backup
+  bool new_cluster = false;  // take the backup over from another cluster
 
   // Of FollowBackup().
   uint64_t point_every_ms = 10'000;

@@ -113,59 +113,68 @@ bool BackupRun::IsDatedAhead(const kv::ClusterFacts& facts) const {
          kv::BackupDate(*known) > environment_.WallMillis() + kToleranceMs;
 }
 
-// The empty cluster that replaces a lost one must not become the newest point.
-absl::Status BackupRun::CheckRelated(const kv::ClusterFacts& facts) {
-  if (options_.new_cluster) return absl::OkStatus();
-  const absl::StatusOr<bool> unrelated =
-      IsUnrelated(&cluster_, job_.repository, facts);
-  if (!unrelated.ok() || !*unrelated) return unrelated.status();
+// Neither a test copy nor the empty cluster that replaces a lost one may become
+// the newest point. Returns whether this run takes the backup over.
+absl::StatusOr<bool> BackupRun::CheckOwner(const kv::ClusterFacts& facts) {
+  absl::StatusOr<bool> foreign =
+      BelongsToAnother(&cluster_, job_.repository, facts.generation);
+  if (!foreign.ok() || !*foreign) return foreign;
+  // A service keeps its options, and must not take the backup back when its
+  // cluster returns after it was replaced. That cluster still knows the name.
+  const kv::BackupInfo* const known =
+      FindBackup(facts, job_.holder->info().name);
+  const bool was_replaced =
+      continuous_ && known != nullptr && known->point_unix_ms != 0;
+  if (options_.new_cluster && !job_.has_written && !was_replaced) return true;
+  if (KV739_PLANTED(B3_clone_takes_over_a_live_backup) &&
+      facts.restore.begun > 0) {
+    return true;
+  }
   if (continuous_) job_.holder->ReportRefusal(facts);
-  return absl::FailedPreconditionError(
-      absl::StrCat(job_.repository->storage().url(),
-                   " holds the backup of another cluster; if that cluster is "
-                   "lost, run `kv739 restore` first; otherwise use another "
-                   "URL, or pass --new-cluster to back up this cluster there"));
+  return absl::FailedPreconditionError(absl::StrCat(
+      job_.repository->storage().url(),
+      " holds the backup of another cluster, so use another URL; if this "
+      "cluster replaces that one, restore it first, and then run `kv739 backup "
+      "create` once with --new-cluster"));
 }
 
-// A restored copy looks like the replacement of a lost cluster until the
-// original saves its next point.
-absl::Status BackupRun::CheckStillRelated() {
-  if (options_.new_cluster) return absl::OkStatus();
-  const absl::StatusOr<Catalog> catalog = job_.repository->List();
-  if (!catalog.ok()) return catalog.status();
-  std::vector<FileName> others = catalog->Points();
-  for (const ActiveChain& one : chains_) {
-    std::erase_if(others, [&one](const FileName& point) {
-      return point.chain == FolderOf(one.writer.chain().last.name);
-    });
-  }
-  if (std::exchange(other_points_, others.size()) == others.size()) {
-    return absl::OkStatus();
-  }
-  return CheckNotACopy(job_.repository, *catalog,
+absl::Status BackupRun::CheckStillOwner() {
+  const absl::StatusOr<bool> foreign =
+      BelongsToAnother(&cluster_, job_.repository,
                        chains_.back().writer.chain().head.generation);
+  if (!foreign.ok() || !*foreign) return foreign.status();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "another cluster has taken over ", job_.repository->storage().url()));
 }
 
 // A wrong prefix or key must not disturb the subscription, so the files are
 // read first. The name's last holder may add more until it is acquired.
 absl::StatusOr<Resumption> BackupRun::PlanAndAcquire(
     const kv::ClusterFacts& facts) {
+  const absl::StatusOr<bool> takes_over = CheckOwner(facts);
+  if (!takes_over.ok()) return takes_over.status();
+  // If two clusters have written here, any chain may have the highest number.
+  const auto list = [&] {
+    return *takes_over ? job_.repository->List()
+                       : job_.repository->ListRecent();
+  };
+  absl::StatusOr<Catalog> catalog = list();
+  if (!catalog.ok()) return catalog.status();
   absl::StatusOr<Resumption> plan =
-      PlanResumption(job_.repository, job_.holder->info(), facts);
+      PlanResumption(job_.repository, *catalog, job_.holder->info(), facts);
   if (!plan.ok()) return plan;
-  absl::Status status =
-      plan->why_new_base.empty() ? absl::OkStatus() : CheckRelated(facts);
-  if (status.ok() && IsDatedAhead(facts)) {
+  absl::Status status;
+  if (IsDatedAhead(facts)) {
     job_.why_new_base = kDatedAhead;
     status = job_.holder->Forget();
   }
   if (status.ok()) status = job_.holder->Acquire();
   if (!status.ok()) return status;
-  const absl::StatusOr<Catalog> catalog = job_.repository->List();
+  catalog = list();
   if (!catalog.ok()) return catalog.status();
   lone_notices_ = catalog->LoneNotices();
   if (catalog->HighestNumber() + 1 == plan->next_number) return plan;
-  return PlanResumption(job_.repository, job_.holder->info(), facts);
+  return PlanResumption(job_.repository, *catalog, job_.holder->info(), facts);
 }
 
 absl::Status BackupRun::Start() {
@@ -225,6 +234,7 @@ absl::Status BackupRun::Step() {
   if (KV739_PLANTED(B2_trim_before_durable))
     job_.holder->SetSaved(feed_->read());
   if (status.ok()) status = chains_.back().base.Advance(feed_->clients_busy());
+  if (status.ok()) HurryIfDemoted();
   if (status.ok() && cluster_.now() >= CutAt()) status = MakeCut();
   if (status.ok()) status = CommitIfDue();
   if (status.ok() && check_) status = AdvanceCheck();
@@ -318,6 +328,25 @@ absl::Status BackupRun::MakeCut() {
   return absl::OkStatus();
 }
 
+// `kv739 standby demote` waits for the next point while the keys are closed. If
+// this request fails, the periodic point will do.
+void BackupRun::HurryIfDemoted() {
+  if (!MakesPoints() || std::exchange(map_epoch_, feed_->newest_epoch()) ==
+                            feed_->newest_epoch()) {
+    return;
+  }
+  const auto answers = cluster_.AskOnce(
+      {kMetadataGroup}, [](raft::GroupId) { return kv::ChangeStandby(); });
+  if (!answers.ok()) return;
+  const absl::StatusOr<kv::BackupAnswer>& answer = answers->begin()->second;
+  if (!answer.ok() || !answer->facts) return;
+  const kv::Standby& standby = answer->facts->restore.standby;
+  if (standby.demoted &&
+      std::exchange(demoted_term_, standby.term) != standby.term) {
+    point_at_ = 0;
+  }
+}
+
 // ---- files ----
 
 // `create` needs none after its cut.
@@ -352,7 +381,7 @@ absl::Status BackupRun::CommitIfDue() {
 // Work that blocks, at the time when the next point is farthest away.
 absl::Status BackupRun::AfterPoint() {
   if (cluster_.now() < list_at_ && !job_.prune_is_due) return absl::OkStatus();
-  absl::Status status = CheckStillRelated();
+  absl::Status status = CheckStillOwner();
   for (const ActiveChain& one : chains_) {
     if (status.ok()) status = job_.repository->CheckPresent(one.writer.chain());
   }
@@ -365,10 +394,8 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
   const EventBatch events = feed_->TakeEvents();
   const uint64_t unix_ms = contents.unix_ms = environment_.WallMillis();
   contents.tokens = cuts_.facts().tokens;
-  contents.namespaces = cuts_.namespaces();
-  std::erase_if(contents.namespaces, [this](const kv::NamespaceSettings& one) {
-    return !absl::StartsWith(one.prefix, options_.prefix);
-  });
+  contents.namespaces = cuts_.namespaces(options_.prefix);
+  contents.revocations = cuts_.revocations();
   const bool verified = contents.counted.has_value();
   const bool repeats_point = continuous_ && contents.ends_run;
   const bool had_point = std::exchange(can_close_, false);
@@ -440,12 +467,17 @@ absl::Status BackupRun::EndCheck() {
     }
     return Mismatch(*check_);
   }
-  absl::Status status = has_points ? absl::OkStatus() : CheckStillRelated();
+  absl::Status status = has_points ? absl::OkStatus() : CheckStillOwner();
   if (!status.ok()) return status;
   if (!continuous_ || !has_points || doubted) contents.point = check_->cut();
-  // The older chain ends here. Its last point is at least as new as this one.
+  // The older chain ends here. Its last point may be newer than the cut of the
+  // check, and a point with a higher number must not lack any of its writes.
   const bool replaces = chains_.size() > 1;
+  if (replaces && !doubted)
+    contents.point = chains_.front().writer.chain().newest_point;
   if (replaces) chains_.pop_front();
+  // A standby relies on each cut being later than its chain's previous point.
+  if (replaces && std::exchange(point_, std::nullopt)) point_at_ = 0;
   status = Commit(&newest, std::move(contents));
   if (!status.ok()) return status;
   job_.result.keys = check_->of_files().all.keys;

@@ -63,8 +63,8 @@ class BackupRun {
   using Contents = ChainWriter::Contents;
 
   bool IsDatedAhead(const kv::ClusterFacts& facts) const;
-  absl::Status CheckRelated(const kv::ClusterFacts& facts);
-  absl::Status CheckStillRelated();
+  absl::StatusOr<bool> CheckOwner(const kv::ClusterFacts& facts);
+  absl::Status CheckStillOwner();
   absl::StatusOr<Resumption> PlanAndAcquire(const kv::ClusterFacts& facts);
   absl::Status Start();
   void BeginChain(const Cut& start);
@@ -77,6 +77,7 @@ class BackupRun {
   // When the next cut is wanted.
   uint64_t CutAt() const;
   absl::Status MakeCut();
+  void HurryIfDemoted();
 
   bool ReadsEvents() const;
   absl::Status CommitIfDue();
@@ -105,7 +106,8 @@ class BackupRun {
   std::optional<Cut> point_;            // it waits for its events
   std::optional<ChainCheck> check_;     // of the newest chain
   std::vector<FileName> lone_notices_;  // of earlier runs
-  size_t other_points_ = 0;  // outside `chains_`, at CheckStillRelated()
+  uint64_t map_epoch_ = 0;              // as of HurryIfDemoted()
+  uint64_t demoted_term_ = 0;
   bool all_replicas_count_ = false;
   bool doubts_history_ = false;  // until the next comparison
   bool can_close_ =

@@ -89,6 +89,9 @@ absl::StatusOr<FileName> ChainWriter::Commit(const EventBatch& events,
   if (contents.point && contents.namespaces != chain_.namespaces) {
     manifest.namespaces = std::move(contents.namespaces);
   }
+  if (contents.point && contents.revocations != chain_.revocations) {
+    manifest.revocations = std::move(contents.revocations);
+  }
   manifest.point = std::move(contents.point);
   manifest.counted = std::move(contents.counted);
   manifest.mismatch = contents.mismatch;

@@ -35,6 +35,7 @@ class ChainWriter {
     bool ends_run = false;
     bool mismatch = false;  // the files do not come to `counted`
     std::vector<kv::NamespaceSettings> namespaces = {};  // with a point
+    std::vector<std::string> revocations = {};           // with a point
   };
 
   // `chain` has only a head if it is new.

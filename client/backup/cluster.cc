@@ -10,6 +10,7 @@ namespace kv739::backup {
 namespace {
 
 constexpr uint64_t kRetryPauseMs = 50;
+constexpr uint64_t kShortestTimeoutMs = 500;
 
 std::string GroupName(raft::GroupId group) {
   return absl::StrCat("group ", group.value());
@@ -111,7 +112,10 @@ absl::Status Cluster::Await(const Call& call) {
 
 absl::StatusOr<kv::Result> Cluster::Execute(const kv::Request& request) {
   for (const uint64_t deadline = Deadline();;) {
-    Call call = Send(request);
+    const uint64_t left_ms =
+        (deadline - std::min(deadline, now())) / kMicrosPerMilli;
+    Call call = Send(
+        request, std::clamp<uint64_t>(left_ms, kShortestTimeoutMs, kTimeoutMs));
     absl::Status status = Await(call);
     if (!status.ok()) return status;
     kv::Result result = call.Take();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "kv/request/view.h"
 #include "raft/planted.h"
 
@@ -63,19 +64,35 @@ absl::Status CutMaker::Describe(bool for_point) {
     Postpone(kv::CutRun::kRetryWhileDownMs);
     return KeysAreClosed();
   }
-  return UpdateNamespaces();
+  return UpdateLists();
 }
 
-absl::Status CutMaker::UpdateNamespaces() {
-  if (namespaces_epoch_ == facts_.map_epoch) return absl::OkStatus();
-  absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
-      {kMetadataGroup}, [](raft::GroupId) { return kv::ListNamespaces(); });
-  if (!answers.ok()) return answers.status();
-  absl::StatusOr<kv::BackupAnswer>& listed = answers->begin()->second;
+absl::Status CutMaker::UpdateLists() {
+  if (lists_epoch_ == facts_.map_epoch) return absl::OkStatus();
+  const auto ask = [this](const kv::BackupRequest& request) {
+    const absl::StatusOr<Cluster::Answers> answers = cluster_.AskOnce(
+        {kMetadataGroup}, [&request](raft::GroupId) { return request; });
+    return answers.ok() ? answers->begin()->second : answers.status();
+  };
+  absl::StatusOr<kv::BackupAnswer> listed = ask(kv::ListNamespaces());
   if (!listed.ok()) return listed.status();
   namespaces_ = std::move(listed->namespaces);
-  namespaces_epoch_ = facts_.map_epoch;
+  listed = ask(kv::ListRevocations());
+  // A cluster stores none below feature level 15.
+  if (absl::IsInvalidArgument(listed.status())) listed = kv::BackupAnswer();
+  if (!listed.ok()) return listed.status();
+  revocations_ = std::move(listed->revocations);
+  lists_epoch_ = facts_.map_epoch;
   return absl::OkStatus();
+}
+
+std::vector<kv::NamespaceSettings> CutMaker::namespaces(
+    absl::string_view prefix) const {
+  std::vector<kv::NamespaceSettings> within = namespaces_;
+  std::erase_if(within, [prefix](const kv::NamespaceSettings& one) {
+    return !absl::StartsWith(one.prefix, prefix);
+  });
+  return within;
 }
 
 absl::StatusOr<Cut> CutMaker::AskForCut(

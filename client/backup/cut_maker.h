@@ -30,13 +30,14 @@ class CutMaker {
   uint64_t next_attempt() const { return next_attempt_; }
   // As of the last cut that counted.
   const kv::ClusterFacts& facts() const { return facts_; }
-  const std::vector<kv::NamespaceSettings>& namespaces() const {
-    return namespaces_;
-  }
+  // Those within the prefix.
+  std::vector<kv::NamespaceSettings> namespaces(absl::string_view prefix) const;
+  const std::vector<std::string>& revocations() const { return revocations_; }
+  // Fetches these three without a cut, in one attempt.
+  absl::Status Describe(bool for_point = false);
 
  private:
-  absl::Status Describe(bool for_point);
-  absl::Status UpdateNamespaces();
+  absl::Status UpdateLists();
   absl::StatusOr<Cut> AskForCut(
       const std::optional<kv::ChecksumScope>& checksum);
   void Postpone(uint64_t ms);
@@ -44,7 +45,8 @@ class CutMaker {
   Cluster& cluster_;
   kv::ClusterFacts facts_;
   std::vector<kv::NamespaceSettings> namespaces_;
-  uint64_t namespaces_epoch_ = 0;  // they are of this map, or of a later one
+  std::vector<std::string> revocations_;
+  uint64_t lists_epoch_ = 0;  // both are of this map, or of a later one
   uint64_t next_attempt_ = 0;
 };
 

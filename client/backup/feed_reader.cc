@@ -161,6 +161,7 @@ absl::Status FeedReader::OnResult(raft::GroupId group, Feed* feed,
   } else if (advanced || answer.serial < feed->wanted) {
     feed->poll_at = cluster_.After(kBusyPollMs);
   }
+  newest_epoch_ = std::max(newest_epoch_, answer.map_epoch);
   if (answer.topology && answer.map_epoch > map_epoch_) {
     map_epoch_ = answer.map_epoch;
     OnTopology(*answer.topology);

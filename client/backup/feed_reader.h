@@ -46,6 +46,8 @@ class FeedReader {
   const Serials& needed() const { return needed_; }
 
   std::vector<raft::GroupId> groups() const;
+  // The highest one that a leader has answered with.
+  uint64_t newest_epoch() const { return newest_epoch_; }
   bool clients_busy() const;
   // When a group that was behind the cut last came closer to it.
   uint64_t progressed_at() const { return progressed_at_; }
@@ -74,6 +76,7 @@ class FeedReader {
   Serials needed_;
   std::map<raft::GroupId, Feed> feeds_;
   std::set<raft::GroupId> closed_;
+  uint64_t newest_epoch_ = 0;
   uint64_t map_epoch_ = 0;
   EventBatch batch_;
   uint64_t progressed_at_ = 0;

@@ -10,7 +10,6 @@
 #include "client/backup/restore_source.h"
 #include "client/backup/restore_target.h"
 #include "client/backup/restore_writer.h"
-#include "client/backup/resumption.h"
 #include "kv/base/plural.h"
 #include "kv/request/hash_value.h"
 #include "kv/request/transaction.h"
@@ -90,12 +89,7 @@ class RestoreRun {
       result_.tokens = added.value_or(0);
       status = added.status();
     }
-    const ChainHead& head = source_.chain().head;
-    if (status.ok() && source_.source_prefix() == head.prefix &&
-        target_.restore().prefix == head.prefix &&
-        target_.restore().slots.empty()) {
-      status = NoteRestoredFrom(&cluster_, head, source_.catalog());
-    }
+    if (status.ok()) status = RestoreRevocations(&cluster_, source_.chain());
     // Both steps keep the keys, but only kFinish ends the cluster's wait.
     if (status.ok())
       status =
@@ -275,6 +269,20 @@ absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain) {
     }
   }
   return added;
+}
+
+absl::Status RestoreRevocations(Cluster* cluster, const Chain& chain) {
+  if (chain.revocations.empty()) return absl::OkStatus();
+  const absl::StatusOr<kv::BackupAnswer> answer =
+      cluster->Ask(kMetadataGroup, kv::RestoreRevocations{chain.revocations});
+  if (!answer.ok() && !absl::IsInvalidArgument(answer.status()))
+    return answer.status();
+  if (!answer.ok() || !answer->rejection.empty()) {
+    cluster->environment().OnWarning(absl::StrCat(
+        "revoked certificates were left out: ",
+        answer.ok() ? answer->rejection : "some servers still run 0.6.0"));
+  }
+  return absl::OkStatus();
 }
 
 absl::Status WriteStandbyStep(Cluster* cluster, RestoreSource* source,

@@ -69,6 +69,8 @@ absl::Status WriteStandbyStep(Cluster* cluster, RestoreSource* source,
                               const RestoreOptions& options);
 // Returns how many the cluster has accepted, and warns of the others.
 absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain);
+// Only warns if the cluster cannot store them.
+absl::Status RestoreRevocations(Cluster* cluster, const Chain& chain);
 
 struct AbandonResult {
   // None if the cluster only awaited a restore.

@@ -62,7 +62,6 @@ class RestoreSource {
   bool only_changes() const { return since_.has_value(); }
   const PointInfo& point() const { return point_; }
   const Chain& chain() const { return chain_; }
-  const Catalog& catalog() const { return catalog_; }  // as of Open()
   // Of the chosen keys, in the backup.
   const std::string& source_prefix() const { return source_prefix_; }
   // What the cluster map says while this is restored; without an id.

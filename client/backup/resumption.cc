@@ -1,16 +1,13 @@
 #include "client/backup/resumption.h"
 
-#include <xxhash.h>
-
 #include <algorithm>
-#include <set>
+#include <ranges>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/cluster.h"
-#include "client/backup/files/chain_list.h"
 #include "raft/planted.h"
 
 namespace kv739::backup {
@@ -20,19 +17,6 @@ using BackupMode = kv::BackupInfo::Mode;
 
 // Below it, a chain's events never call for a new base.
 constexpr uint64_t kSmallEventBytes = 256 << 20;
-
-// It changes with each restore point. So a cluster that was restored from the
-// backup stays related only while the original saves nothing there.
-uint64_t BackupId(uint64_t generation, const std::string& prefix,
-                  const Catalog& catalog) {
-  uint64_t last_point = 0;
-  for (const FileName& point : catalog.Points()) {
-    last_point = std::max(last_point, point.number);
-  }
-  if (KV739_PLANTED(B3_clone_takes_over_a_live_backup)) last_point = 0;
-  const std::string name = absl::StrCat(last_point, ":", prefix);
-  return XXH3_64bits_withSeed(name.data(), name.size(), generation);
-}
 
 uint64_t TotalBytes(const std::vector<FileRef>& files) {
   uint64_t bytes = 0;
@@ -94,38 +78,16 @@ std::string WhyChainEnds(const Chain& chain, const kv::BackupInfo& info,
   return "";
 }
 
-// Whether a cluster that was in the backup before this one, whose generations
-// are `own`, has saved a point since this one began its newest chain.
-bool OriginalHasContinued(const std::vector<ChainInfo>& chains,
-                          const std::set<uint64_t>& own) {
-  uint64_t first = UINT64_MAX;
-  uint64_t newest = 0;
-  for (const ChainInfo& chain : chains) {
-    if (!own.contains(chain.generation)) continue;
-    first = std::min(first, chain.first_number);
-    newest = std::max(newest, chain.first_number);
-  }
-  std::set<uint64_t> before;
-  for (const ChainInfo& chain : chains) {
-    if (chain.points == 0 || chain.generation == 0 || newest == 0) continue;
-    if (chain.first_number < first) before.insert(chain.generation);
-    if (before.contains(chain.generation) && chain.last_point->number >= newest)
-      return true;
-  }
-  return false;
-}
-
 }  // namespace
 
 absl::StatusOr<Resumption> PlanResumption(Repository* repository,
+                                          const Catalog& catalog,
                                           const kv::BackupInfo& info,
                                           const kv::ClusterFacts& facts) {
-  const absl::StatusOr<Catalog> catalog = repository->List();
-  if (!catalog.ok()) return catalog.status();
-  Resumption plan{.next_number = catalog->HighestNumber() + 1};
-  absl::Status status = CheckForeignFiles(*repository, *catalog, &plan);
+  Resumption plan{.next_number = catalog.HighestNumber() + 1};
+  const absl::Status status = CheckForeignFiles(*repository, catalog, &plan);
   if (!status.ok()) return status;
-  std::vector<FileName> last = catalog->LastManifests();
+  std::vector<FileName> last = catalog.LastManifests();
   if (last.empty()) return plan;
   // Numbers rise even if the date does not.
   absl::c_stable_sort(last, [](const FileName& a, const FileName& b) {
@@ -150,12 +112,15 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   }
   plan.why_new_base = WhyChainEnds(*newest, info, facts);
   if (!plan.why_new_base.empty()) return plan;
-  status = CheckNotACopy(repository, *catalog, facts.generation);
-  if (absl::IsFailedPrecondition(status)) {
-    plan.why_new_base = "another cluster has saved restore points meanwhile";
-    return plan;
+  if (last[0].chain != catalog.LastManifests().front().chain) {
+    const auto later =
+        repository->ReadHead(catalog.LastManifests().front().chain);
+    if (!later.ok() && !IsFileProblem(later.status())) return later.status();
+    if (later.ok() && later->generation != facts.generation) {
+      plan.why_new_base = "another cluster has begun a chain meanwhile";
+      return plan;
+    }
   }
-  if (!status.ok()) return status;
 
   // Chains that were written together have saved the same events.
   if (info.mode == BackupMode::kContinuous && !newest->position.has_point &&
@@ -171,66 +136,26 @@ absl::StatusOr<Resumption> PlanResumption(Repository* repository,
   return plan;
 }
 
-absl::Status CheckNotACopy(Repository* repository, const Catalog& catalog,
-                           uint64_t generation) {
-  const auto chains = ListChains(repository, catalog);
-  if (!chains.ok() || !OriginalHasContinued(*chains, {generation})) {
-    return chains.status();
-  }
-  return absl::FailedPreconditionError(absl::StrCat(
-      repository->storage().url(),
-      " holds the backup of another cluster, which still saves restore points "
-      "there; use another URL for this cluster"));
-}
-
-absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head,
-                              const Catalog& catalog) {
-  const absl::Status status =
-      cluster
-          ->Ask(kMetadataGroup,
-                kv::RestoredFrom{
-                    {BackupId(head.generation, head.prefix, catalog)},
-                    /*add=*/true,
-                    /*replaces_all_keys=*/head.prefix.empty()})
-          .status();
-  return absl::IsInvalidArgument(status) ? absl::OkStatus() : status;
-}
-
-absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
-                                 const kv::ClusterFacts& facts) {
+absl::StatusOr<bool> BelongsToAnother(Cluster* cluster, Repository* repository,
+                                      uint64_t generation) {
   if (KV739_PLANTED(B3_empty_cluster_is_saved)) return false;
-  const absl::StatusOr<Catalog> catalog = repository->List();
-  if (!catalog.ok()) return catalog.status();
-  const auto chains = ListChains(repository, *catalog);
-  if (!chains.ok()) return chains.status();
-  std::set<uint64_t> saved;
-  std::set<uint64_t> ids;
-  for (const ChainInfo& chain : *chains) {
-    if (chain.points == 0 || chain.generation == 0) continue;
-    saved.insert(chain.generation);
-    ids.insert(BackupId(chain.generation, chain.prefix, *catalog));
+  const absl::StatusOr<std::vector<ChainStart>> starts =
+      repository->ListStarts();
+  if (!starts.ok()) return starts.status();
+  for (const ChainStart& start : std::views::reverse(*starts)) {
+    const absl::StatusOr<ChainHead> head = repository->ReadHead(start.folder);
+    if (IsFileProblem(head.status())) continue;
+    if (!head.ok()) return head.status();
+    if (head->generation == generation ||
+        std::ranges::contains(
+            cluster->environment().SurveyServers().earlier_generations,
+            head->generation)) {
+      return false;
+    }
+    const absl::StatusOr<Catalog> catalog = repository->ListRecent();
+    if (!catalog.ok()) return catalog.status();
+    return !catalog->Points().empty();
   }
-  if (saved.empty() || saved == std::set{facts.generation}) return false;
-  const auto earlier =
-      cluster->environment().SurveyServers().earlier_generations;
-  std::set<uint64_t> own(earlier.begin(), earlier.end());
-  own.insert(facts.generation);
-  const bool is_copy = OriginalHasContinued(*chains, own);
-  if (!is_copy &&
-      absl::c_any_of(own, [&](uint64_t one) { return saved.contains(one); })) {
-    return false;
-  }
-  if (facts.restore.begun == 0) return true;
-  const absl::StatusOr<kv::BackupAnswer> answer =
-      cluster->Ask(kMetadataGroup, kv::RestoredFrom{{ids.begin(), ids.end()}});
-  if (!answer.ok() && !absl::IsInvalidArgument(answer.status())) {
-    return answer.status();
-  }
-  if (answer.ok() ? !answer->rejection.empty() : is_copy) return true;
-  cluster->environment().OnWarning(absl::StrCat(
-      "this cluster takes over ", repository->storage().url(),
-      " from the cluster that it was restored from; if that cluster still "
-      "runs, stop this command and use another URL"));
   return false;
 }
 

@@ -1,4 +1,4 @@
-// Decides which chains of a backup a run continues.
+// Decides whether a run may continue a backup, and which of its chains.
 #ifndef KV739_CLIENT_BACKUP_RESUMPTION_H_
 #define KV739_CLIENT_BACKUP_RESUMPTION_H_
 
@@ -28,24 +28,14 @@ struct Resumption {
 // FAILED_PRECONDITION if the place holds something else; the repository's
 // errors but DATA_LOSS.
 absl::StatusOr<Resumption> PlanResumption(Repository* repository,
+                                          const Catalog& catalog,
                                           const kv::BackupInfo& info,
                                           const kv::ClusterFacts& facts);
 
-// FAILED_PRECONDITION if a cluster that was in the backup before this one has
-// saved a point since this one began its newest chain.
-absl::Status CheckNotACopy(Repository* repository, const Catalog& catalog,
-                           uint64_t generation);
-
-// After a restore of all keys of the chain. Does nothing below level 10.
-absl::Status NoteRestoredFrom(Cluster* cluster, const ChainHead& head,
-                              const Catalog& catalog);
-
-// Whether the backup has restore points, but none of this cluster or of one
-// that it was recovered from, and it was not restored from there after the last
-// of them. Below level 10, any restore makes a cluster related. It warns if
-// only a restore does, because the original may still run.
-absl::StatusOr<bool> IsUnrelated(Cluster* cluster, Repository* repository,
-                                 const kv::ClusterFacts& facts);
+// Whether the backup has restore points, and its newest chain is of a cluster
+// that is neither this one nor one that it was recovered from.
+absl::StatusOr<bool> BelongsToAnother(Cluster* cluster, Repository* repository,
+                                      uint64_t generation);
 
 }  // namespace kv739::backup
 

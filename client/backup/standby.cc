@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/cut_maker.h"
+#include "client/backup/files/verify.h"
 #include "client/backup/restore_target.h"
 #include "client/backup/standby_planner.h"
 #include "kv/request/backup_status.h"
@@ -17,7 +19,7 @@ using StandbyChange = kv::ChangeStandby::Step;
 
 constexpr uint64_t kLatePointMs = 60'000;
 constexpr uint64_t kLivePrimaryMs = 30'000;
-constexpr uint64_t kListAllEveryMs = 60'000;
+constexpr uint64_t kSwitchPollMs = 100;  // while the keys of both are closed
 constexpr uint64_t kLongestPauseInPolls = 10;
 
 class StandbyRun {
@@ -42,6 +44,8 @@ class StandbyRun {
         return status;
       }
       if (environment_.stop_requested()) return Stopped();
+      if (job_.gives_up && polls == 0 && absl::IsUnavailable(status))
+        return status;
       if (std::exchange(last, status) != status && !status.ok() &&
           !IsWrongUse(status)) {
         environment_.OnWarning(absl::StrCat(status.message(), "; retrying"));
@@ -53,6 +57,7 @@ class StandbyRun {
   }
 
   absl::StatusOr<kv::Standby> Promote() {
+    promotes_ = true;
     absl::Status status = Describe();
     if (status.ok() && standby_.follows()) status = CatchUp();
     if (!status.ok()) return status;
@@ -60,7 +65,7 @@ class StandbyRun {
       return absl::FailedPreconditionError("the cluster is not a standby");
     const bool torn = IsTorn();
     status = CheckAtLeast(standby_.number);
-    if (status.ok() && job_.options.with_tokens) status = CopyTokens();
+    if (status.ok() && job_.options.with_tokens) status = AddTokens();
     if (status.ok())
       status = Open({.step = StandbyChange::kOpen, .all = job_.incomplete});
     if (!status.ok()) return status;
@@ -71,7 +76,9 @@ class StandbyRun {
 
   absl::StatusOr<uint64_t> Demote() {
     absl::Status status = Describe();
-    if (status.ok() && job_.repository != nullptr) status = ListOwnBackup("");
+    if (status.ok() && job_.repository != nullptr)
+      status = planner_.ListNewest();
+    if (status.ok() && job_.repository != nullptr) status = OwnChain().status();
     if (status.ok()) {
       status = job_.undo ? Open({StandbyChange::kUndoDemotion})
                          : Change({StandbyChange::kDemote});
@@ -100,6 +107,10 @@ class StandbyRun {
     return ChangeMap(&cluster_, change, &facts_);
   }
 
+  absl::Status Pause() {
+    return cluster_.Sleep(std::min(job_.poll_ms, kSwitchPollMs));
+  }
+
   absl::Status Describe() { return Change({StandbyChange::kDescribe}); }
 
   absl::Status Open(const kv::ChangeStandby& change) {
@@ -114,30 +125,108 @@ class StandbyRun {
   }
 
   // A backup may have several URLs, but a wrong one must not replace all keys.
-  absl::Status List(const std::string& after) {
+  absl::Status List() {
     culprit_ = kv::kDelayOfStorage;
-    absl::Status status = planner_.List(after);
+    absl::Status status =
+        planner_.List(standby_.follows() ? standby_.reached : "");
     if (!HasOtherUrl() || planner_.Find(standby_.target)) return status;
     return absl::FailedPreconditionError(absl::StrCat(
         "the cluster is a standby of ", running_->source,
         "; use that URL, or change it with `kv739 standby follow --replace`"));
   }
 
-  absl::Status Write(StandbyStep step) {
-    if (step.chain.head.generation == facts_.generation) {
+  // ---- steps ----
+
+  // A service keeps --replace among its options. So the option alone replaces
+  // nothing: the operator's other commands must have given the keys up.
+  absl::Status CheckReplaceable() {
+    if (standby_.follows() || facts_.restore.awaited) return absl::OkStatus();
+    if (!standby_.demoted) {
+      const auto key = RestoreTarget(&cluster_, facts_, {}).FindKey();
+      if (!key.ok() || !key->has_value()) return key.status();
+      return absl::FailedPreconditionError(
+          "this cluster serves keys; to replace them, run `kv739 standby "
+          "demote` first");
+    }
+    for (const kv::BackupInfo& backup : facts_.backups) {
+      if (backup.mode != kv::BackupInfo::Mode::kContinuous) continue;
+      return absl::FailedPreconditionError(absl::StrCat(
+          "this cluster still has the backup ", backup.name,
+          ", which may lack its last writes; once another cluster is the "
+          "primary, stop that backup and run `kv739 backup forget ",
+          backup.name, "`"));
+    }
+    const uint64_t began =
+        ChainDate(planner_.points().front().chain).value_or(0);
+    if (!standby_.promoted || began > standby_.unix_ms ||
+        job_.discard_after == standby_.number) {
+      return absl::OkStatus();
+    }
+    return absl::FailedPreconditionError(absl::StrCat(
+        "this backup began before this cluster was promoted, so it may lack "
+        "the "
+        "cluster's writes; use the new primary's URL, or discard those writes "
+        "with --discard-after ",
+        standby_.number));
+  }
+
+  absl::Status CheckSource(const Chain& chain) {
+    if (chain.head.generation == facts_.generation) {
       return absl::FailedPreconditionError(
           "this is the cluster's own backup; run this command at the standby");
     }
-    if (!step.since && !IsTorn() && step.point.number <= standby_.number &&
-        step.point.unix_ms <= standby_.unix_ms) {
-      return absl::DataLossError(absl::StrCat(
-          "the backup has no point after ", standby_.number,
-          ", which this cluster had reached; check the URL and the storage"));
+    const auto has_own_token = [this](const std::vector<std::string>& tokens) {
+      return std::ranges::any_of(tokens, [this](const std::string& token) {
+        return absl::StrContains(token, job_.token_hash);
+      });
+    };
+    if (!job_.token_hash.empty() && has_own_token(facts_.tokens) &&
+        !has_own_token(chain.tokens) && !has_begun_) {
+      culprit_ = kv::kDelayOfGroups;
+      return absl::FailedPreconditionError(
+          "a standby has only its primary's tokens, and this command's token "
+          "is "
+          "not among them; use cluster.pem, a certificate or a token of the "
+          "primary");
     }
+    return CheckReplaceable();
+  }
+
+  // The step's id keeps a late copy of the request from any later state.
+  absl::Status CopyAccess(const Chain& chain) {
+    culprit_ = kv::kDelayOfGroups;
+    if (revocations_ != chain.revocations) {
+      absl::Status status = RestoreRevocations(&cluster_, chain);
+      if (!status.ok()) return status;
+      revocations_ = chain.revocations;
+    }
+    if (facts_.tokens == chain.tokens) return absl::OkStatus();
+    const absl::StatusOr<kv::BackupAnswer> answer = cluster_.Ask(
+        kMetadataGroup,
+        kv::CopyTokens{standby_.term, facts_.restore.begun, chain.tokens});
+    if (absl::IsInvalidArgument(answer.status())) {
+      if (!std::exchange(is_of_old_release_, true)) {
+        environment_.OnWarning(
+            "the standby gets no tokens while some of its servers run 0.6.0; "
+            "until then, promote it with --with-tokens");
+      }
+      return absl::OkStatus();
+    }
+    if (!answer.ok()) return answer.status();
+    if (!answer->rejection.empty())
+      return absl::FailedPreconditionError(answer->rejection);
+    facts_.tokens = chain.tokens;
+    return absl::OkStatus();
+  }
+
+  // Reads all files of the step before it changes anything.
+  absl::Status Write(StandbyStep step) {
+    if (absl::Status status = CheckSource(step.chain); !status.ok())
+      return status;
     kv::ChangeStandby change{.term = standby_.term,
                              .target = step.point.ToString(),
                              .all = !step.since,
-                             .promotes = IsPromoted(),
+                             .promotes = promotes_,
                              .unix_ms = step.point.unix_ms};
     if (change.all) environment_.OnNote("copying " + DescribePoint(step.point));
     if (change.all && !step.chain.head.prefix.empty())
@@ -159,7 +248,13 @@ class StandbyRun {
         WriteStandbyStep(&cluster_, &source, &target, options);
     facts_ = target.facts();
     has_begun_ = has_begun_ || IsMine();
-    if (target.restore().id != 0) culprit_ = kv::kDelayOfGroups;
+    if (target.restore().id != 0 && !job_.repository->lost_file()) {
+      culprit_ = kv::kDelayOfGroups;
+      // The replicas' count was wrong, which an older point would not repair.
+      if (absl::IsDataLoss(status))
+        return absl::InternalError(status.message());
+    }
+    if (status.ok()) status = CopyAccess(source.chain());
     if (!status.ok()) return status;
     change.step = StandbyChange::kReach;
     change.restore = target.restore();
@@ -167,10 +262,78 @@ class StandbyRun {
     if (!change.all && AgeMs(change.unix_ms) >= kLatePointMs)
       change.delay = kv::kDelayOfChanges;
     status = ChangeMap(&cluster_, change, &facts_);
-    if (status.ok())
-      environment_.OnPoint(
-          {standby_.number, standby_.unix_ms, standby_.reached, change.all});
-    return status;
+    if (!status.ok()) return status;
+    stuck_at_ = cluster_.After(kLatePointMs);
+    environment_.OnPoint(
+        {standby_.number, standby_.unix_ms, standby_.reached, change.all});
+    return IsPromoted() ? status : Verify(source.chain(), change.all);
+  }
+
+  // DATA_LOSS if a file that the point needs is late, missing or corrupt.
+  absl::Status Reach(const FileName& point) {
+    for (bool all = false;;) {
+      if (IsPromoted() && !promotes_) return absl::OkStatus();
+      culprit_ = kv::kDelayOfStorage;
+      job_.repository->ForgetLostFile();
+      auto step =
+          all ? planner_.StepTo(point)
+              : planner_.Plan(facts_.restore, point, /*stops=*/!promotes_);
+      if (step.ok() && !step->has_value()) return absl::OkStatus();
+      absl::Status status =
+          step.ok() ? Write(**std::move(step)) : step.status();
+      // A copy of all keys needs no file of the standby's chain.
+      const std::optional<FileName>& lost = job_.repository->lost_file();
+      all = !all && absl::IsDataLoss(status) && lost &&
+            lost->chain != point.chain;
+      if (!status.ok() && !all) return status;
+    }
+  }
+
+  // Takes the standby to the newest intact point that was listed, but never
+  // back from a complete one.
+  absl::StatusOr<IntactPoint> ReachNewestIntact() {
+    std::vector<FileName> later = planner_.points();
+    if (standby_.complete()) {
+      std::erase_if(later, [this](const FileName& point) {
+        return point.number <= standby_.number &&
+               point.unix_ms <= standby_.unix_ms;
+      });
+    }
+    if (later.empty() && !planner_.Find(standby_.reached)) {
+      return absl::DataLossError(absl::StrCat(
+          "the backup has no point after ", standby_.number,
+          ", which this cluster had reached; check the URL and the storage"));
+    }
+    return FindIntactPoint(
+        job_.repository, planner_.catalog(), std::move(later),
+        [this](const FileName& point) { return Reach(point); });
+  }
+
+  // Loads the chain of the standby's point. Only a `whole` one tells which
+  // tokens and revocations the point has, but its later points do without that.
+  absl::Status LoadReached(bool whole) {
+    const std::optional<FileName> reached = planner_.Find(standby_.reached);
+    if (!reached || !standby_.follows()) return absl::OkStatus();
+    if (whole) {
+      const absl::StatusOr<const Chain*> chain = planner_.LoadUpTo(*reached);
+      if (chain.ok() && standby_.complete()) {
+        absl::Status status = CheckSource(**chain);
+        return status.ok() ? CopyAccess(**chain) : status;
+      }
+      if (!absl::IsDataLoss(chain.status())) return chain.status();
+    }
+    culprit_ = kv::kDelayOfGroups;
+    const auto listed = cluster_.Ask(kMetadataGroup, kv::ListNamespaces());
+    if (!listed.ok()) return listed.status();
+    culprit_ = kv::kDelayOfStorage;
+    Chain settings{.tokens = facts_.tokens, .namespaces = listed->namespaces};
+    std::erase_if(settings.namespaces,
+                  [this](const kv::NamespaceSettings& one) {
+                    return !one.prefix.starts_with(running_->prefix);
+                  });
+    const absl::Status status =
+        planner_.SkipUpTo(*reached, std::move(settings));
+    return absl::IsDataLoss(status) ? absl::OkStatus() : status;
   }
 
   // ---- following ----
@@ -200,34 +363,42 @@ class StandbyRun {
     return IsMine() || standby_.complete() || cluster_.now() >= takeover_at_;
   }
 
+  // Files of a replicated bucket arrive out of order, so the newest point is
+  // often incomplete. That is a failure only if no point becomes complete for
+  // long.
   absl::Status Advance() {
-    const bool all = !standby_.complete() || cluster_.now() >= list_all_at_;
-    if (all) list_all_at_ = cluster_.After(kListAllEveryMs);
-    absl::Status status = List(all ? "" : standby_.reached);
+    absl::Status status = List();
+    if (status.ok() && !has_loaded_) status = LoadReached(/*whole=*/true);
     if (!status.ok()) return status;
-    auto step = planner_.Plan(facts_.restore, /*stops=*/true);
-    if (step.ok() && !step->has_value()) {
+    has_loaded_ = true;
+    const uint64_t step = facts_.restore.begun;
+    const absl::StatusOr<IntactPoint> found = ReachNewestIntact();
+    if (!found.ok() || facts_.restore.begun != step) return found.status();
+    if (found->passed_over.ok()) {
+      stuck_at_ = cluster_.After(kLatePointMs);
       Report(AgeMs(standby_.unix_ms) >= kLatePointMs ? kv::kDelayOfBackup : "");
     }
-    if (!step.ok() || !step->has_value()) return step.status();
-    const bool only_changes = (*step)->since.has_value();
-    if (!only_changes) own_.reset();
-    status = Write(std::move(**step));
-    if (status.ok()) status = Compare();
-    const Chain& chain = planner_.chain();
-    if (!status.ok() || !only_changes || !standby_.complete() ||
+    return standby_.complete() && cluster_.now() < stuck_at_
+               ? absl::OkStatus()
+               : found->passed_over;
+  }
+
+  // Counts the keys after a step to a cut at which the primary has counted.
+  absl::Status Verify(const Chain& chain, bool wrote_all) {
+    if (wrote_all) own_.reset();
+    absl::Status status = Compare(chain.newest_counted);
+    if (!status.ok() || wrote_all || !standby_.complete() ||
         !IsCounted(*chain.newest_point)) {
       return status;
     }
     const auto sum = RestoreTarget(&cluster_, facts_, *running_).Count();
-    if (!sum.ok()) return sum.status();
+    if (!sum.ok()) return absl::UnavailableError(sum.status().message());
     own_ = {*chain.newest_point, {.persistent = *sum}};
-    return Compare();
+    return Compare(chain.newest_counted);
   }
 
   // The backup's checksum of a cut arrives with a later manifest.
-  absl::Status Compare() {
-    const std::optional<CountedCut>& counted = planner_.chain().newest_counted;
+  absl::Status Compare(const std::optional<CountedCut>& counted) {
     if (!own_ || !counted || counted->cut != own_->cut) return absl::OkStatus();
     const bool same = counted->checksum.persistent == own_->checksum.persistent;
     absl::Status status = Change({.step = StandbyChange::kReport,
@@ -252,19 +423,38 @@ class StandbyRun {
         "the newest restore point is ", number, ", not ", job_.at_least));
   }
 
-  absl::Status CopyTokens() {
-    absl::Status status = standby_.follows() ? absl::OkStatus() : List("");
-    if (status.ok()) status = planner_.NewestHead().status();
-    if (status.ok()) return RestoreTokens(&cluster_, planner_.chain()).status();
-    if (!Insists()) return status;
-    environment_.OnWarning("no tokens were copied; repeat this command later");
-    return absl::OkStatus();
+  // For a standby whose servers cannot replace their tokens yet.
+  absl::Status AddTokens() {
+    const std::optional<FileName> reached = planner_.Find(standby_.reached);
+    if (!is_of_old_release_ || !reached) return absl::OkStatus();
+    const absl::StatusOr<const Chain*> chain = planner_.LoadUpTo(*reached);
+    return chain.ok() ? RestoreTokens(&cluster_, **chain).status()
+                      : chain.status();
   }
 
-  // Marks the map, and makes the last step.
+  // The point of a demotion may still be on its way to this storage.
+  absl::Status ListAtLeast() {
+    for (const uint64_t deadline = cluster_.Deadline();;) {
+      absl::Status status = List();
+      if (!status.ok() || cluster_.now() >= deadline ||
+          std::max(standby_.number, planner_.newest().number) >=
+              job_.at_least) {
+        return status;
+      }
+      NoteOnce(absl::StrCat("waiting for restore point ", job_.at_least));
+      status = Pause();
+      if (!status.ok()) return status;
+    }
+  }
+
+  void NoteOnce(const std::string& line) {
+    if (std::exchange(last_note_, line) != line) environment_.OnNote(line);
+  }
+
+  // Marks the map, and makes the last steps.
   absl::Status CatchUp() {
-    absl::Status read = List("");
-    if (!read.ok() && HasOtherUrl()) return read;
+    absl::Status read = ListAtLeast();
+    if (!read.ok() && (HasOtherUrl() || absl::IsCancelled(read))) return read;
     if (!read.ok() && !Insists()) return Annotate("without --force", read);
     const uint64_t age_ms = AgeMs(planner_.newest().unix_ms);
     if (age_ms < kLivePrimaryMs && !job_.force && job_.at_least == 0 &&
@@ -278,44 +468,85 @@ class StandbyRun {
         CheckAtLeast(std::max(standby_.number, planner_.newest().number));
     if (status.ok()) status = Change({StandbyChange::kPromote});
     if (!status.ok()) return status;
-    while (read.ok()) {
-      culprit_ = kv::kDelayOfStorage;
-      auto step = planner_.Plan(facts_.restore, /*stops=*/false);
-      if (step.ok() && !step->has_value()) return read;
-      read = step.ok() ? Write(**step) : step.status();
-      if (culprit_ != kv::kDelayOfStorage && !job_.incomplete) status = read;
+    culprit_ = kv::kDelayOfStorage;
+    if (read.ok()) read = LoadReached(/*whole=*/job_.options.with_tokens);
+    if (read.ok()) read = ReachLastPoint();
+    if (read.ok() || !Insists() || absl::IsCancelled(read) ||
+        (culprit_ != kv::kDelayOfStorage && !job_.incomplete)) {
+      return read;
     }
-    if (!status.ok() || !Insists() || absl::IsCancelled(read)) return read;
     environment_.OnWarning(std::string(read.message()));
     return Describe();
   }
 
-  // Another cluster's points may have any serials.
-  absl::Status ListOwnBackup(const std::string& after) {
-    absl::Status status = planner_.List(after);
-    const absl::StatusOr<ChainHead> head =
-        status.ok() ? planner_.NewestHead() : status;
-    if (!head.ok() || head->generation == facts_.generation)
-      return head.status();
+  // DATA_LOSS unless the standby then has the newest listed point. Only a
+  // forced promotion does not wait for its files.
+  absl::Status ReachLastPoint() {
+    for (const uint64_t deadline = cluster_.Deadline();;) {
+      absl::StatusOr<IntactPoint> found = ReachNewestIntact();
+      // An earlier chain may still repair the unfinished step.
+      if (found.ok() && !found->point && IsTorn() && planner_.List("").ok())
+        found = ReachNewestIntact();
+      if (!found.ok()) return found.status();
+      absl::Status missed = found->passed_over;
+      for (const FileName& notice : planner_.catalog().LoneNotices()) {
+        if (job_.at_least == 0 && notice.unix_ms > standby_.unix_ms)
+          missed.Update(MissingManifest(notice));
+      }
+      if (missed.ok()) return missed;
+      culprit_ = kv::kDelayOfStorage;
+      const std::string message =
+          absl::StrCat(missed.message(), "; ",
+                       standby_.complete()
+                           ? absl::StrCat("the newest intact restore point is ",
+                                          standby_.number)
+                           : "no restore point is intact");
+      if (Insists()) return absl::DataLossError("passed over: " + message);
+      if (cluster_.now() >= deadline) {
+        return absl::DataLossError(message +
+                                   "; repeat this command when the "
+                                   "file has arrived, or pass --force");
+      }
+      NoteOnce(message + "; waiting for the file");
+      if (absl::Status slept = Pause(); !slept.ok()) return slept;
+    }
+  }
+
+  // Up to the newest point. Another cluster's points may have any serials.
+  absl::StatusOr<const Chain*> OwnChain() {
+    absl::StatusOr<const Chain*> chain = planner_.LoadUpTo(planner_.newest());
+    if (!chain.ok() || (*chain)->head.generation == facts_.generation)
+      return chain;
     return absl::FailedPreconditionError(
         "this is another cluster's backup; run this command at its primary");
   }
 
   absl::StatusOr<uint64_t> AwaitLastPoint() {
-    const uint64_t term = standby_.term;
-    const absl::StatusOr<Cut> end = CutMaker(&cluster_).Make(std::nullopt);
-    absl::Status status = end.status();
+    CutMaker cuts(&cluster_);
+    const absl::StatusOr<Cut> end = cuts.Make(std::nullopt);
+    // A new term makes the backup program save a point, now that `end` is past.
+    const uint64_t term = standby_.term + 1;
+    absl::Status status =
+        end.ok() ? Change({StandbyChange::kDemote}) : end.status();
     for (const uint64_t deadline = cluster_.Deadline(); status.ok();) {
-      if (standby_.term != term)
+      if (standby_.term != term || !standby_.demoted)
         return absl::AbortedError("another command has taken over");
-      if (!IsBehindInAnySlot(*planner_.chain().newest_point, *end)) {
+      const absl::StatusOr<const Chain*> own = OwnChain();
+      status = own.status();
+      if (!status.ok()) break;
+      const Chain& chain = **own;
+      if (cuts.Describe().ok() &&
+          !IsBehindInAnySlot(*chain.newest_point, *end) &&
+          chain.tokens == cuts.facts().tokens &&
+          chain.revocations == cuts.revocations() &&
+          chain.namespaces == cuts.namespaces(chain.head.prefix)) {
         return planner_.newest().number;
       }
       status = cluster_.now() < deadline
-                   ? cluster_.Sleep(job_.poll_ms)
+                   ? Pause()
                    : absl::UnavailableError(
                          "`kv739 backup follow` saves no new restore point");
-      if (status.ok()) status = ListOwnBackup(planner_.newest().ToString());
+      if (status.ok()) status = planner_.List(planner_.newest().ToString());
       if (status.ok()) status = Describe();
     }
     return Annotate("the keys stay closed; repeat this, or pass --undo",
@@ -332,10 +563,15 @@ class StandbyRun {
   const kv::Standby& standby_ = facts_.restore.standby;
   const std::optional<kv::Restore>& running_ = facts_.restore.running;
   std::string culprit_;  // if the work in progress fails
+  bool promotes_ = false;
   bool has_begun_ = false;
   std::optional<kv::Restore> inherited_;  // the step that it saw first
   uint64_t takeover_at_ = 0;
-  uint64_t list_all_at_ = 0;
+  uint64_t stuck_at_ = cluster_.After(kLatePointMs);  // without another step
+  bool has_loaded_ = false;                           // LoadReached()
+  bool is_of_old_release_ = false;  // the cluster has rejected kv::CopyTokens
+  std::vector<std::string> revocations_;  // the last ones that it has sent
+  std::string last_note_;
   std::optional<CountedCut> own_;  // the standby's keys at a cut of the backup
 };
 

@@ -19,6 +19,10 @@ struct StandbyJob {
   bool force = false;
   bool incomplete = false;
   bool undo = false;
+  // With `replace`: the point at which this cluster was promoted.
+  uint64_t discard_after = 0;
+  bool gives_up = false;  // a follower ends if its first attempt times out
+  std::string token_hash = {};  // of the program's own token, if it has one
   uint64_t poll_ms = 1000;
   uint64_t takeover_ms = 30'000;  // of another program's unfinished step
 };

@@ -39,26 +39,36 @@ bool IsCounted(const Cut& cut) {
   return cut.groups.begin()->second.counted_at != raft::LogPosition();
 }
 
-absl::Status StandbyPlanner::List(const std::string& after) {
-  const std::optional<FileName> last = FileName::Parse(after);
-  if (last) {
-    const auto listing = repository_->storage().ListAfter(after);
-    if (!listing.ok()) return listing.status();
-    catalog_ = Catalog::FromListing(*listing);
-    points_ = catalog_.Points();
-    std::erase_if(points_, [&](auto& x) { return x.number <= last->number; });
-    points_.push_back(*last);
-  }
-  if (!last || std::ranges::any_of(
-                   points_, [&](auto& x) { return x.chain != last->chain; })) {
-    absl::StatusOr<Catalog> whole = repository_->List();
-    if (!whole.ok()) return whole.status();
-    catalog_ = *std::move(whole);
-    points_ = catalog_.Points();
-  }
+absl::Status StandbyPlanner::Take(absl::StatusOr<Catalog> catalog) {
+  if (!catalog.ok()) return catalog.status();
+  catalog_ = *std::move(catalog);
+  points_ = catalog_.Points();
   if (points_.empty()) return ChoosePoint(catalog_, {}).status();
   newest_ = catalog_.Newest(points_).value_or(points_.back());
   return absl::OkStatus();
+}
+
+absl::Status StandbyPlanner::List(const std::string& since) {
+  if (const std::optional<FileName> last = FileName::Parse(since)) {
+    const std::string number =
+        since.substr(0, since.find('-', last->chain.size()));
+    absl::Status status = Take(repository_->ListRecent(number));
+    // A later chain may continue from an earlier point.
+    if (status.ok() && std::ranges::any_of(points_, [&](const FileName& x) {
+          return x.chain != last->chain;
+        })) {
+      status = Take(repository_->ListRecent(last->chain + "/"));
+    }
+    if (status.ok() ? Find(since).has_value()
+                    : !absl::IsNotFound(status) && !absl::IsDataLoss(status)) {
+      return status;
+    }
+  }
+  return Take(repository_->List());
+}
+
+absl::Status StandbyPlanner::ListNewest() {
+  return Take(repository_->ListRecent());
 }
 
 std::optional<FileName> StandbyPlanner::Find(const std::string& point) const {
@@ -73,19 +83,47 @@ absl::StatusOr<Cut> StandbyPlanner::CutOf(const FileName& point) {
   return *std::move(stored->manifest.point);
 }
 
-absl::StatusOr<ChainHead> StandbyPlanner::NewestHead() {
-  absl::StatusOr<Chain> chain = repository_->LoadChain(newest_, chain_);
+absl::StatusOr<const Chain*> StandbyPlanner::LoadUpTo(const FileName& point) {
+  if (known_.last.name == point.ToString()) return &known_;
+  // Only listed files are fetched many at a time.
+  if (FolderOf(known_.last.name) != point.chain) {
+    const absl::Status listed =
+        repository_->ListRecent(point.chain + "/").status();
+    if (!listed.ok()) return listed;
+  }
+  absl::StatusOr<Chain> chain = repository_->LoadChain(point, known_);
   if (!chain.ok()) return chain.status();
-  chain_ = *std::move(chain);
-  return chain_.head;
+  known_ = *std::move(chain);
+  return &known_;
+}
+
+// It stops where DropFinishedEvents() does. That manifest is near, unless
+// `reached` is the chain's first point.
+absl::Status StandbyPlanner::SkipUpTo(const FileName& reached, Chain settings) {
+  constexpr size_t kNear = 8;
+  size_t visited = 0;
+  absl::Status status =
+      repository_->WalkBack(reached, [&](const StoredManifest& stored) {
+        const std::optional<Cut>& cut = stored.manifest.point;
+        if (cut && cut->unix_ms != reached.unix_ms) settings.last = stored.file;
+        return settings.last.name.empty() && ++visited < kNear;
+      });
+  if (settings.last.name.empty())
+    return visited == kNear ? absl::OkStatus() : status;
+  absl::StatusOr<ChainHead> head = repository_->ReadHead(reached.chain);
+  if (!head.ok()) return head.status();
+  settings.head = *std::move(head);
+  settings.manifests = {settings.last};
+  known_ = std::move(settings);
+  return absl::OkStatus();
 }
 
 // Serials do not tell: after the primary's directories were replaced with older
 // copies, a new chain starts below `reached`, in another history.
 absl::StatusOr<std::optional<FileName>> StandbyPlanner::FindLink(
-    const FileName& reached) {
-  if (newest_.chain == reached.chain) return reached;
-  const absl::StatusOr<ChainHead> head = NewestHead();
+    const FileName& reached, const FileName& aim) {
+  if (aim.chain == reached.chain) return reached;
+  const absl::StatusOr<ChainHead> head = repository_->ReadHead(aim.chain);
   if (!head.ok()) return head.status();
   for (const FileName& point : points_) {
     if (point.chain != reached.chain || point.unix_ms != head->start.unix_ms)
@@ -100,51 +138,51 @@ absl::StatusOr<std::optional<FileName>> StandbyPlanner::FindLink(
 
 absl::StatusOr<std::optional<StandbyStep>> StandbyPlanner::StepTo(
     const FileName& point, const std::optional<FileName>& from) {
-  absl::StatusOr<Chain> chain = repository_->LoadChain(point, chain_);
+  const absl::StatusOr<const Chain*> before = from ? LoadUpTo(*from) : nullptr;
+  if (!before.ok()) return before.status();
+  absl::StatusOr<Chain> chain =
+      repository_->LoadChain(point, from ? **before : Chain());
   if (!chain.ok()) return chain.status();
-  chain_ = *chain;
-  if (!from) return StandbyStep{point, chain_, std::nullopt, catalog_};
-  absl::StatusOr<Cut> since = CutOf(*from);
-  if (!since.ok()) return since.status();
+  if (!from)
+    return StandbyStep{point, *std::move(chain), std::nullopt, catalog_};
   DropFinishedEvents(*from, &*chain);
-  return StandbyStep{point, *std::move(chain), *std::move(since), {}};
+  return StandbyStep{point, *std::move(chain), (*before)->newest_point, {}};
 }
 
 absl::StatusOr<std::optional<StandbyStep>> StandbyPlanner::Plan(
-    const kv::RestoreState& state, bool stops) {
+    const kv::RestoreState& state, const FileName& aim, bool stops) {
   constexpr uint64_t kRecentMs = 30'000;
   const bool complete = state.standby.complete();
   const std::optional<FileName> target = Find(state.standby.target);
+  // The unfinished step cannot be completed, and has changed unknown keys.
+  if (target && !complete && aim.number < target->number) return StepTo(aim);
   if (target && state.standby.reached.empty()) {
     const bool resumes =
-        state.running->next_slot > 0 && target->chain == newest_.chain;
-    return StepTo(resumes ? *target : newest_);
+        state.running->next_slot > 0 && target->chain == aim.chain;
+    return StepTo(resumes ? *target : aim);
   }
   const auto reached = target ? Find(state.standby.reached) : std::nullopt;
-  if (!reached) return StepTo(newest_);
-  if (complete && newest_.number <= reached->number) return std::nullopt;
+  if (!reached) return StepTo(aim);
+  if (complete && aim.number <= reached->number) return std::nullopt;
   for (const FileName& point : points_) {
     if (!stops || !complete || point.chain != reached->chain ||
-        point.number <= reached->number ||
-        newest_.unix_ms - point.unix_ms > kRecentMs) {
+        point.chain != aim.chain || point.number <= reached->number ||
+        point.number >= aim.number || aim.unix_ms - point.unix_ms > kRecentMs) {
       continue;
     }
     const absl::StatusOr<Cut> cut = CutOf(point);
     if (cut.ok() && IsCounted(*cut)) return StepTo(point, reached);
   }
-  const absl::StatusOr<std::optional<FileName>> link = FindLink(*reached);
+  const absl::StatusOr<std::optional<FileName>> link = FindLink(*reached, aim);
   if (!link.ok()) return link.status();
-  if (!link->has_value()) return StepTo(newest_);
+  if (!link->has_value()) return StepTo(aim);
   if ((*link)->number > reached->number) {
-    // Only once, because the old chain may be corrupt.
-    if (link_ == (*link)->number) return StepTo(newest_);
-    link_ = (*link)->number;
-    return StepTo(target->number > link_ ? *target : **link, reached);
+    return StepTo(target->number > (*link)->number ? *target : **link, reached);
   }
-  const absl::StatusOr<Cut> cut = CutOf(newest_);
+  const absl::StatusOr<Cut> cut = CutOf(aim);
   const absl::StatusOr<Cut> written = cut.ok() ? CutOf(*target) : cut;
   if (!written.ok()) return written.status();
-  if (!IsBehindInAnySlot(*cut, *written)) return StepTo(newest_, reached);
+  if (!IsBehindInAnySlot(*cut, *written)) return StepTo(aim, reached);
   if (complete) return std::nullopt;
   return StepTo(*target, reached);
 }

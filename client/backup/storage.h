@@ -21,6 +21,8 @@ namespace kv739::backup {
 
 inline constexpr uint64_t kMaxFileBytes = 64 << 20;
 inline constexpr size_t kMaxBatchFiles = 64;  // of GetMany() and DeleteMany()
+inline constexpr size_t kFirstFiles =
+    100;  // they include a chain's first manifest
 
 struct StoredFile {
   std::string name;
@@ -40,12 +42,15 @@ class Storage {
   // All files, sorted by name, also those that are no backup's. What a crashed
   // Put() left ends in ".tmp". Empty if the directory does not exist.
   virtual absl::StatusOr<std::vector<StoredFile>> List() = 0;
-  // At least the files of that folder.
-  virtual absl::StatusOr<std::vector<StoredFile>> ListFolder(
-      const std::string& /*folder*/) {
+  // The next three cost less than List(), but may return more than they must.
+  // The files outside folders, and for each folder a file or "FOLDER/".
+  virtual absl::StatusOr<std::vector<StoredFile>> ListTop() { return List(); }
+  // The first kFirstFiles files of each of these folders.
+  virtual absl::StatusOr<std::vector<StoredFile>> ListFirst(
+      const std::vector<std::string>& /*folders*/) {
     return List();
   }
-  // At least the files whose names sort after this one.
+  // The files in the folder of `name` that sort after it; "FOLDER/" gives all.
   virtual absl::StatusOr<std::vector<StoredFile>> ListAfter(
       const std::string& /*name*/) {
     return List();

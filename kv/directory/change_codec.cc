@@ -107,8 +107,10 @@ constexpr auto kChange = [](auto& change) {
     Case<NoteAllHaveRun>(37, kNothing),
     Case<SetRespPort>(38, [](auto& c) { return Seq(Fixed(c.node), c.port); }),
     Case<SetKeptSpares>(39, [](auto& c) { return Seq(c.count); }),
+    Case<AddRevocations>(40, [](auto& c) { return List(c.ids, kOneField, kMaxRevocations); }),
     Case<SetRedisPrefix>(43, [](auto& c) { return AtMost(c.prefix, RedisPrefix::kLast); }),
-    Case<AddRevocations>(40, [](auto& c) { return List(c.ids, kOneField, kMaxRevocations); })));
+    Case<SetStandbyTokens>(44, [](auto& c) {
+      return Seq(c.term, c.step, List(c.tokens, kTokenLayout, kMaxTokens)); })));
   // clang-format on
 };
 

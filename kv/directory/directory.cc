@@ -85,6 +85,7 @@ class Applier {
   absl::Status operator()(const SetBalancing& change);
   absl::Status operator()(const SetToken& change);
   absl::Status operator()(const RemoveToken& change);
+  absl::Status operator()(const SetStandbyTokens& change);
   absl::Status operator()(const AddRevocations& change) {
     std::vector<std::string> all;
     std::ranges::set_union(map_.revocations, change.ids,
@@ -949,6 +950,22 @@ absl::Status Applier::operator()(const RemoveToken& change) {
     return token.name == change.name;
   });
   return absl::OkStatus();
+}
+
+absl::Status Applier::operator()(const SetStandbyTokens& change) {
+  const Standby& standby = map_.restore.standby;
+  if (!standby.follows() || change.term != standby.term ||
+      change.step != map_.restore.begun) {
+    return absl::FailedPreconditionError(
+        "another command has changed the standby meanwhile; see `kv739 "
+        "status`");
+  }
+  if (!KV739_PLANTED(B8_removed_tokens_stay)) map_.tokens.clear();
+  absl::Status status;
+  for (const AccessToken& token : change.tokens) {
+    status.Update((*this)(SetToken{token}));
+  }
+  return status;
 }
 
 // To the end, so that those that left stand in the order of leaving.

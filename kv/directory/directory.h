@@ -227,6 +227,14 @@ struct RemoveToken {
   std::string name;
 };
 
+// Replaces all tokens with those of a restore point. Rejected unless the
+// cluster is a standby in this term, and `step` is its last step.
+struct SetStandbyTokens {
+  uint64_t term = 0;
+  uint64_t step = 0;
+  std::vector<AccessToken> tokens;
+};
+
 // Sorted. Rejected: a malformed id; more than kMaxRevocations in all.
 struct AddRevocations {
   std::vector<std::string> ids;
@@ -325,7 +333,7 @@ using DirectoryChange =
                  SetAddress, AddNamespace, ChangeNamespace, RemoveNamespace,
                  MarkNamespace, SpreadOverHosts, SetGroupSize, NoteAllHaveRun,
                  SetRespPort, SetKeptSpares, AddRevocations, SetMachine,
-                 SetRedisPrefix>;
+                 SetRedisPrefix, SetStandbyTokens>;
 
 // The voters that the group has when all recorded changes are complete, unless
 // it is draining.

@@ -83,6 +83,12 @@ struct BackupAuditText {
   std::string operator()(const RestoreToken& /*token*/) const {
     return "restore a token";
   }
+  std::string operator()(const CopyTokens& /*tokens*/) const {
+    return "copy the primary's tokens";
+  }
+  std::string operator()(const RestoreRevocations& /*revocations*/) const {
+    return "restore revocations";
+  }
   std::string operator()(const RestoreNamespace& restored) const {
     return absl::StrCat("restore the namespace ", restored.settings.name);
   }
@@ -150,9 +156,13 @@ std::string EncodeBackupAnswer(const BackupAnswer& answer) {
   if (answer.facts && answer.facts->restore.standby != Standby()) {
     AppendFields(answer.facts->restore.standby, &bytes);
   }
-  if (answer.namespaces.empty() && answer.cuts.empty()) return bytes;
-  AppendFields(answer.namespaces, &bytes);
-  if (!answer.cuts.empty()) AppendFields(answer.cuts, &bytes);
+  // The lists end with the only one that is not empty.
+  const bool has_revocations = !answer.revocations.empty();
+  const bool has_cuts = has_revocations || !answer.cuts.empty();
+  if (has_cuts || !answer.namespaces.empty())
+    AppendFields(answer.namespaces, &bytes);
+  if (has_cuts) AppendFields(answer.cuts, &bytes);
+  if (has_revocations) AppendFields(answer.revocations, &bytes);
   return bytes;
 }
 
@@ -164,13 +174,16 @@ std::optional<BackupAnswer> DecodeBackupAnswer(absl::string_view bytes) {
       (!ReadFields(&in, &answer.facts->restore.standby) || !in.done())) {
     return std::nullopt;
   }
-  if (!in.done() &&
-      (!ReadFields(&in, &answer.namespaces) ||
-       (answer.namespaces.empty() &&
-        (!ReadFields(&in, &answer.cuts) || answer.cuts.empty())) ||
-       !in.done())) {
+  bool valid = true;
+  const auto has_items = [&](auto* list) {
+    valid = valid && ReadFields(&in, list);
+    return !list->empty();
+  };
+  if (!in.done() && !has_items(&answer.namespaces) &&
+      !has_items(&answer.cuts) && !has_items(&answer.revocations)) {
     return std::nullopt;
   }
+  if (!valid || !in.done()) return std::nullopt;
   if (answer.facts && answer.facts->owners.size() != kSlotCount) {
     return std::nullopt;
   }

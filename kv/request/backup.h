@@ -129,6 +129,30 @@ struct RestoreToken {
   static auto Fields(auto& self) { return std::tie(self.encoded); }
 };
 
+// For group 0 of a standby: these take the place of all its tokens. Like the
+// next two, it is INVALID_ARGUMENT below feature level 15.
+struct CopyTokens {
+  uint64_t term = 0;  // of the standby
+  uint64_t step = 0;  // the id of its last restore
+  std::vector<std::string> encoded;
+
+  static auto Fields(auto& self) {
+    return std::tie(self.term, self.step, self.encoded);
+  }
+};
+
+// For group 0. Answers with the ids of the revoked certificates.
+struct ListRevocations {
+  static auto Fields(auto& /*self*/) { return std::tie(); }
+};
+
+// For group 0: adds these, which are sorted, to its own.
+struct RestoreRevocations {
+  std::vector<std::string> ids;
+
+  static auto Fields(auto& self) { return std::tie(self.ids); }
+};
+
 // For group 0. Answers with the namespaces.
 struct ListNamespaces {
   static auto Fields(auto& /*self*/) { return std::tie(); }
@@ -142,15 +166,15 @@ struct RestoreNamespace {
 };
 
 // For group 0: the cluster takes the prefix of the keys that it is given.
+// INVALID_ARGUMENT below feature level 15.
 struct AdoptRedisPrefix {
   RedisPrefix prefix = RedisPrefix::kShort;
 
   static auto Fields(auto& self) { return std::tie(self.prefix); }
 };
 
-// For group 0. A backup's id stands for a generation and a prefix. With `add`,
-// the cluster was restored from the first one. Otherwise the answer has a
-// rejection unless it was restored from any.
+// Programs of 0.6.0 send it, and do without it after INVALID_ARGUMENT. It only
+// keeps its number.
 struct RestoredFrom {
   std::vector<uint64_t> backups;
   bool add = false;
@@ -166,7 +190,8 @@ struct RestoredFrom {
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
-                 RestoredFrom, MakeCut, ChangeStandby, AdoptRedisPrefix>;
+                 RestoredFrom, MakeCut, ChangeStandby, CopyTokens,
+                 ListRevocations, RestoreRevocations, AdoptRedisPrefix>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);
@@ -267,10 +292,11 @@ struct BackupAnswer {
   // Of AskChecksums: the replicas that have responded and know the entry.
   std::vector<ReplicaChecksum> checksums;
   uint32_t voters = 0;
-  // Of ListNamespaces and of MakeCut. They follow the fields, so that older
-  // programs can read all other answers.
+  // Of ListNamespaces, MakeCut and ListRevocations. They follow the fields, so
+  // that older programs can read all other answers.
   std::vector<NamespaceSettings> namespaces = {};
   GroupCuts cuts = {};
+  std::vector<std::string> revocations = {};
 
   static auto Fields(auto& self) {
     return std::tie(self.rejection, self.retry_after_ms, self.generation,

@@ -304,7 +304,12 @@ class Pruner {
 
 absl::StatusOr<PruneResult> PlanPrune(Repository* repository,
                                       const PruneOptions& options) {
-  absl::StatusOr<Catalog> catalog = repository->List();
+  const uint64_t horizon =
+      options.now_unix_ms - std::min(options.keep_ms, options.now_unix_ms);
+  absl::StatusOr<Catalog> catalog =
+      options.intact_chain.empty()
+          ? repository->List()
+          : repository->ListOld(horizon, options.intact_chain);
   if (!catalog.ok()) return catalog.status();
   return Pruner(repository, options, *std::move(catalog)).Run();
 }

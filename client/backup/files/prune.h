@@ -17,6 +17,7 @@ struct PruneOptions {
   uint64_t keep_ms = 0;  // every moment since then stays restorable
   bool dry_run = false;
   // A chain whose files the caller has just verified; they are not read again.
+  // The other chains that began within `keep_ms` are then not even listed.
   std::string intact_chain = {};
 };
 

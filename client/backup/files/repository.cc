@@ -81,8 +81,11 @@ std::optional<StoredManifest> ParseManifest(absl::string_view content,
   kv::Reader in(content);
   StoredManifest stored;
   if (!kv::ReadFields(&in, &stored) ||
-      (format >= kNamespaceFileFormat &&
+      (format == kNamespaceFileFormat &&
        !kv::ReadFields(&in, &stored.manifest.namespaces.emplace())) ||
+      (format == kRevocationFileFormat &&
+       (!kv::ReadFields(&in, &stored.manifest.namespaces) ||
+        !kv::ReadFields(&in, &stored.manifest.revocations))) ||
       !in.done()) {
     return std::nullopt;
   }
@@ -134,6 +137,7 @@ void Chain::Add(const Manifest& manifest, FileRef file) {
   if (manifest.notice) notices.push_back(*manifest.notice);
   if (manifest.tokens) tokens = *manifest.tokens;
   if (manifest.namespaces) namespaces = *manifest.namespaces;
+  if (manifest.revocations) revocations = *manifest.revocations;
   position = manifest.position;
   if (manifest.point) {
     newest_point = manifest.point;
@@ -211,9 +215,15 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
     stored.verified_unix_ms = previous->verified_unix_ms;
   }
   std::string content = kv::EncodeFields(stored);
-  if (manifest.namespaces) kv::AppendFields(*manifest.namespaces, &content);
-  const uint8_t format =
-      manifest.namespaces ? kNamespaceFileFormat : kFirstFileFormat;
+  uint8_t format = kFirstFileFormat;
+  if (manifest.revocations) {
+    format = kRevocationFileFormat;
+    kv::AppendFields(manifest.namespaces, &content);
+    kv::AppendFields(manifest.revocations, &content);
+  } else if (manifest.namespaces) {
+    format = kNamespaceFileFormat;
+    kv::AppendFields(*manifest.namespaces, &content);
+  }
   if (content.size() > kMaxSmallFileBytes) return invalid("it is too large");
   return Write(FileName::Parse(manifest.name).value_or(FileName()),
                EncodeSmallFile(FileContent::kManifest, content, key_, format),
@@ -232,8 +242,14 @@ absl::StatusOr<std::string> Repository::Fetch(const std::string& name) {
       absl::StrCat("backup file ", name, " is missing from ", storage_.url()));
 }
 
+template <typename Result>
+Result Repository::NoteLoss(const std::string& name, Result result) {
+  if (absl::IsDataLoss(result.status())) lost_ = FileName::Parse(name);
+  return result;
+}
+
 absl::StatusOr<std::string> Repository::Read(const FileRef& file) {
-  return WithSecondTry([&]() -> absl::StatusOr<std::string> {
+  const auto read = [&]() -> absl::StatusOr<std::string> {
     absl::StatusOr<std::string> bytes = Fetch(file.name);
     if (!bytes.ok()) return bytes;
     if (bytes->size() != file.bytes) {
@@ -246,17 +262,19 @@ absl::StatusOr<std::string> Repository::Read(const FileRef& file) {
                          "it was changed or replaced (wrong SHA-256)");
     }
     return bytes;
-  });
+  };
+  return NoteLoss(file.name, WithSecondTry(read));
 }
 
 absl::StatusOr<StoredManifest> Repository::ReadManifest(const FileName& name) {
-  return WithSecondTry([&]() -> absl::StatusOr<StoredManifest> {
+  const auto read = [&]() -> absl::StatusOr<StoredManifest> {
     std::string text = name.ToString();
     absl::StatusOr<std::string> bytes = Fetch(text);
     if (!bytes.ok()) return bytes.status();
     FileRef file{std::move(text), bytes->size(), Sha256(*bytes)};
     return DecodeManifest(std::move(file), *std::move(bytes), key_);
-  });
+  };
+  return NoteLoss(name.ToString(), WithSecondTry(read));
 }
 
 absl::StatusOr<StoredManifest> Repository::ReadManifest(const FileRef& file) {
@@ -285,6 +303,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last,
   bool has_counted = false;
   bool has_tokens = false;
   bool has_namespaces = false;
+  bool has_revocations = false;
   // Cuts are large, and a chain has thousands.
   const auto keep_only_newest = [](auto& field, bool& seen) {
     if (seen) field.reset();
@@ -299,6 +318,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last,
     keep_only_newest(stored.manifest.counted, has_counted);
     keep_only_newest(stored.manifest.tokens, has_tokens);
     keep_only_newest(stored.manifest.namespaces, has_namespaces);
+    keep_only_newest(stored.manifest.revocations, has_revocations);
     if (!newest_first.empty()) stored.manifest.position = ChainPosition();
     newest_first.push_back(std::move(stored));
     return true;
@@ -312,17 +332,17 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last,
 }
 
 absl::Status Repository::CheckPresent(const Chain& chain) {
-  const absl::StatusOr<std::vector<StoredFile>> listing =
-      storage_.ListFolder(std::string(FolderOf(chain.last.name)));
-  if (!listing.ok()) return listing.status();
-  NoteListing(*listing);
+  std::vector<StoredFile> listing;
+  const std::string folder = absl::StrCat(FolderOf(chain.last.name), "/");
+  if (absl::Status status = ListAfter(folder, &listing); !status.ok())
+    return status;
   for (const auto* files :
        {&chain.base, &chain.events, &chain.notices, &chain.manifests}) {
     for (const FileRef& file : *files) {
       const auto listed = std::partition_point(
-          listing->begin(), listing->end(),
+          listing.begin(), listing.end(),
           [&file](const StoredFile& one) { return one.name < file.name; });
-      if (listed != listing->end() &&
+      if (listed != listing.end() &&
           *listed == StoredFile{file.name, file.bytes})
         continue;
       // A listing may lag behind the writes.

@@ -27,7 +27,7 @@ namespace kv739::backup {
 // Whether the error is one of the three above. Other files may be readable.
 bool IsFileProblem(const absl::Status& status);
 
-// One listing of the storage.
+// One listing of the storage, or of some of its chains.
 struct Catalog {
   struct File {
     FileName name;
@@ -61,6 +61,13 @@ std::string DescribePoint(const FileName& point);
 // The DATA_LOSS for one of Catalog::LoneNotices().
 absl::Status MissingManifest(const FileName& notice);
 
+// What the first files in a chain's folder say.
+struct ChainStart {
+  std::string folder;
+  uint64_t number = 0;  // the lowest one; unlike dates, these never go back
+  std::optional<FileName> manifest;  // the first one
+};
+
 // What the file of a manifest holds.
 struct StoredManifest {
   Manifest manifest;
@@ -88,6 +95,7 @@ struct Chain {
   std::optional<CountedCut> newest_counted;
   bool mismatch = false;  // the files did not come to it; set by LoadChain()
   std::vector<kv::NamespaceSettings> namespaces = {};
+  std::vector<std::string> revocations = {};
 
   // Takes in the next manifest, which was stored as `file`.
   void Add(const Manifest& manifest, FileRef file);
@@ -119,6 +127,18 @@ class Repository {
   const std::optional<EncryptionKey>& key() const { return key_; }
 
   absl::StatusOr<Catalog> List();
+  // The cost of the next three does not grow with the number of restore points.
+  // All chains, in the order in which they began.
+  absl::StatusOr<std::vector<ChainStart>> ListStarts();
+  // The files of a chain that sort after `after`, which may be "FOLDER/", and
+  // all later chains. If there is no such chain, it goes back to the one before
+  // the newest chain with a restore point, since those two may overlap.
+  absl::StatusOr<Catalog> ListRecent(const std::string& after = "");
+  // The chains up to the last one that began by that date, and the chain
+  // `also`.
+  absl::StatusOr<Catalog> ListOld(uint64_t unix_ms, const std::string& also);
+  // Of a chain that one of these has found.
+  absl::StatusOr<ChainHead> ReadHead(const std::string& folder);
 
   // `read_back` also fetches the file and compares it.
   absl::StatusOr<FileRef> Write(const FileName& name, absl::string_view file,
@@ -141,16 +161,28 @@ class Repository {
                                   const Chain& known = {});
   // Finds missing and truncated files by one listing.
   absl::Status CheckPresent(const Chain& chain);
+  // The file of the last read that gave DATA_LOSS, since ForgetLostFile().
+  const std::optional<FileName>& lost_file() const { return lost_; }
+  void ForgetLostFile() { lost_.reset(); }
 
  private:
   ReadAhead* ReadAheadOf(absl::string_view name);  // null for other kinds
   void NoteListing(const std::vector<StoredFile>& listing);
+  // Appends the files of the folder of `after` that sort after it.
+  absl::Status ListAfter(const std::string& after,
+                         std::vector<StoredFile>* files);
   absl::StatusOr<std::string> Fetch(const std::string& name);
+  template <typename Result>
+  Result NoteLoss(const std::string& name, Result result);
 
   Storage& storage_;
   const std::optional<EncryptionKey> key_;
   ReadAhead manifests_;
   ReadAhead events_;
+  std::optional<FileName> lost_;
+  // As of the last ListStarts().
+  std::vector<ChainStart> starts_;
+  std::vector<StoredFile> outside_;  // of the chains' folders
 };
 
 }  // namespace kv739::backup

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "client/backup/files/merge.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -27,7 +28,10 @@ class MergingStateReader final : public StateReader {
       const Record& record = (*next)->record;
       if (only_changes_ && (*next)->first_cut == 0) continue;
       if (IsAlive(record, clocks_[record.slot])) return &record;
-      if (!only_changes_) continue;
+      if (!only_changes_ || (record.kind == Record::Kind::kExpired &&
+                             KV739_PLANTED(B8_expiry_event_is_lost))) {
+        continue;
+      }
       deletion_ = {{}, Record::Kind::kDelete, record.slot, record.key};
       return &deletion_;
     }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/files/chain_verifier.h"
 #include "kv/base/plural.h"
+#include "raft/planted.h"
 
 namespace kv739::backup {
 namespace {
@@ -265,22 +266,60 @@ absl::StatusOr<VerifyResult> VerifyBackup(Repository* repository,
   return Verifier(repository, scratch, &options, *std::move(catalog)).Run();
 }
 
+absl::StatusOr<IntactPoint> FindIntactPoint(
+    Repository* repository, const Catalog& catalog,
+    std::vector<FileName> candidates,
+    absl::FunctionRef<absl::Status(const FileName& point)> read) {
+  IntactPoint found;
+  while ((found.point = catalog.Newest(candidates))) {
+    const FileName& point = *found.point;
+    repository->ForgetLostFile();
+    const absl::Status status = read(point);
+    if (status.ok()) break;
+    if (!absl::IsDataLoss(status)) return status;
+    found.passed_over.Update(absl::DataLossError(absl::StrCat(
+        DescribePoint(point), " is not intact: ", status.message())));
+    if (KV739_PLANTED(B9_only_the_newest_point_is_tried)) candidates.clear();
+    const FileName lost = repository->lost_file().value_or(point);
+    const uint64_t first = lost.chain == point.chain
+                               ? std::min(lost.number, point.number)
+                               : point.number;
+    // The points of another run may be on a fork that does without the file.
+    std::erase_if(candidates, [&](const FileName& other) {
+      return other.chain == point.chain && other.run == point.run &&
+             other.number >= first;
+    });
+  }
+  return found;
+}
+
 std::optional<FileName> NewestWholePoint(Repository* repository,
                                          const Catalog& catalog) {
-  ManifestsByChain chains = GroupManifests(catalog);
-  std::optional<FileName> best;
-  for (const FileName& last : catalog.LastManifests()) {
-    if (best &&
-        catalog.Newest({*best, last}).value_or(last).chain != last.chain) {
-      continue;
+  std::set<std::string> intact;
+  const auto read = [&](const FileName& point) {
+    const absl::StatusOr<Chain> chain = repository->LoadChain(point);
+    if (!chain.ok()) return chain.status();
+    if (chain->newest_point->restoring())
+      return absl::DataLossError("it was saved during a restore");
+    for (const auto* files : {&chain->base, &chain->events, &chain->notices}) {
+      for (const FileRef& file : *files) {
+        if (intact.contains(file.name)) continue;
+        absl::Status status = repository->Read(file).status();
+        if (!status.ok()) return status;
+        intact.insert(file.name);
+      }
     }
-    ChainVerifier check(repository, [](uint64_t /*bytes*/) { return true; });
-    if (!check.ReadFiles(chains[last.chain]).ok()) break;
-    std::vector<FileName> points = check.WholePoints();
-    if (best) points.push_back(*best);
-    best = catalog.Newest(points);
-  }
-  return best;
+    absl::Status status =
+        CheckMismatch(repository, catalog, point, /*named=*/false, nullptr);
+    repository->ForgetLostFile();  // that was a later manifest
+    return status;
+  };
+  const auto found = FindIntactPoint(
+      repository, catalog, catalog.Points(), [&read](const FileName& point) {
+        const absl::Status status = read(point);
+        return IsFileProblem(status) ? absl::DataLossError("") : status;
+      });
+  return found.ok() ? found->point : std::nullopt;
 }
 
 absl::StatusOr<FileName> ChooseSoundPoint(Repository* repository,

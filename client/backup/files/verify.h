@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/backup/files/read_progress.h"
@@ -53,8 +54,20 @@ absl::StatusOr<VerifyResult> VerifyBackup(Repository* repository,
                                           Storage* scratch,
                                           const VerifyOptions& options = {});
 
-// The newest point all of whose files can be read and are intact. For
-// error messages: it reads these files, but merges nothing.
+struct IntactPoint {
+  std::optional<FileName> point;  // none: no candidate is intact
+  absl::Status passed_over;  // OK, or what is wrong with the newest candidate
+};
+// The newest of `candidates` that `read` can read. Files may be late, missing
+// or corrupt, which `read` reports with DATA_LOSS; any other error ends the
+// search. A point that needs a file which has failed already is not tried.
+absl::StatusOr<IntactPoint> FindIntactPoint(
+    Repository* repository, const Catalog& catalog,
+    std::vector<FileName> candidates,
+    absl::FunctionRef<absl::Status(const FileName& point)> read);
+
+// FindIntactPoint() among all points that a restore would accept. For error
+// messages: it reads their files, but merges nothing.
 std::optional<FileName> NewestWholePoint(Repository* repository,
                                          const Catalog& catalog);
 

@@ -11,6 +11,7 @@
 #include <memory>
 #include <random>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "client/backup/storages/storage_names.h"
 #include "kv/base/descriptor.h"
@@ -206,8 +207,11 @@ absl::StatusOr<std::string> ReadRegularFile(int file, const std::string& path) {
 
 class DirectoryLister {
  public:
-  DirectoryLister(std::string root, std::string after)
-      : root_(std::move(root)), after_(std::move(after)) {}
+  // `wants` chooses among the names of files, and of folders as "FOLDER/". A
+  // folder that it does not want appears under that name, and is not read.
+  using Filter = absl::FunctionRef<bool(const std::string& name)>;
+  DirectoryLister(std::string root, Filter wants)
+      : root_(std::move(root)), wants_(wants) {}
 
   absl::StatusOr<std::vector<StoredFile>> List() && {
     const absl::Status status =
@@ -252,7 +256,7 @@ class DirectoryLister {
       return absl::OkStatus();
     }
     const std::string name = prefix + PrintableText(entry);
-    if (name < after_ && !after_.starts_with(name)) return absl::OkStatus();
+    if (!prefix.empty() && !wants_(name)) return absl::OkStatus();
     struct stat info {};
     if (::fstatat(directory, entry.c_str(), &info, AT_SYMLINK_NOFOLLOW) < 0) {
       return Failure(name, errno);
@@ -261,7 +265,7 @@ class DirectoryLister {
       files_.push_back({name, static_cast<uint64_t>(info.st_size)});
     } else if (!S_ISDIR(info.st_mode)) {
       files_.push_back({name + " (not a regular file)", 0});
-    } else if (!prefix.empty() || !IsNamePart(entry)) {
+    } else if (!prefix.empty() || !IsNamePart(entry) || !wants_(name + "/")) {
       files_.push_back({name + "/", 0});
     } else {
       const std::string inner = name + "/";
@@ -273,7 +277,7 @@ class DirectoryLister {
   }
 
   const std::string root_;
-  const std::string after_;  // earlier names are left out
+  const Filter wants_;
   std::vector<StoredFile> files_;
 };
 
@@ -330,12 +334,43 @@ absl::StatusOr<std::string> DirectoryStorage::Get(const std::string& name) {
 }
 
 absl::StatusOr<std::vector<StoredFile>> DirectoryStorage::List() {
-  return ListAfter("");
+  return DirectoryLister(root_, [](const std::string&) { return true; }).List();
+}
+
+absl::StatusOr<std::vector<StoredFile>> DirectoryStorage::ListTop() {
+  return DirectoryLister(root_, [](const std::string&) { return false; })
+      .List();
+}
+
+// A directory has no order, so all names must be read.
+absl::StatusOr<std::vector<StoredFile>> DirectoryStorage::ListFirst(
+    const std::vector<std::string>& folders) {
+  std::vector<StoredFile> first;
+  for (const std::string& folder : folders) {
+    const std::string prefix = folder + "/";
+    const auto files = ListAfter(prefix);
+    if (!files.ok()) return files.status();
+    const size_t end = first.size() + kFirstFiles;
+    for (const StoredFile& file : *files) {
+      if (first.size() < end && file.name.starts_with(prefix))
+        first.push_back(file);
+    }
+  }
+  SortListing(&first);
+  return first;
 }
 
 absl::StatusOr<std::vector<StoredFile>> DirectoryStorage::ListAfter(
     const std::string& name) {
-  return DirectoryLister(root_, name).List();
+  const std::string folder = name.substr(0, name.find('/') + 1);
+  const auto wants = [&](const std::string& one) {
+    return one == folder || (one.starts_with(folder) && one > name);
+  };
+  auto files = DirectoryLister(root_, wants).List();
+  if (!files.ok()) return files;
+  std::erase_if(*files,
+                [&](const StoredFile& one) { return !wants(one.name); });
+  return files;
 }
 
 absl::Status DirectoryStorage::Delete(const std::string& name) {

@@ -24,6 +24,9 @@ class DirectoryStorage : public Storage {
   absl::Status Put(const std::string& name, absl::string_view bytes) override;
   absl::StatusOr<std::string> Get(const std::string& name) override;
   absl::StatusOr<std::vector<StoredFile>> List() override;
+  absl::StatusOr<std::vector<StoredFile>> ListTop() override;
+  absl::StatusOr<std::vector<StoredFile>> ListFirst(
+      const std::vector<std::string>& folders) override;
   absl::StatusOr<std::vector<StoredFile>> ListAfter(
       const std::string& name) override;
   absl::Status Delete(const std::string& name) override;

@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 #include <random>
+#include <ranges>
 #include <string>
 #include <thread>
 #include <utility>
@@ -47,6 +48,8 @@ std::string ListedName(absl::string_view name) {
 }
 
 class S3Storage : public Storage {
+  using Query = std::map<std::string, std::string>;
+
  public:
   S3Storage(S3Address address, S3CredentialSource credentials,
             const StorageOptions& options, const S3Limits& limits)
@@ -82,29 +85,51 @@ class S3Storage : public Storage {
   }
 
   absl::StatusOr<std::vector<StoredFile>> List() override {
-    return ListFolder("");
+    return ListPages({{"prefix", address_.prefix}});
   }
 
-  absl::StatusOr<std::vector<StoredFile>> ListFolder(
-      const std::string& folder) override {
-    return ListPages(folder, "");
+  absl::StatusOr<std::vector<StoredFile>> ListTop() override {
+    return ListPages({{"prefix", address_.prefix}, {"delimiter", "/"}});
+  }
+
+  absl::StatusOr<std::vector<StoredFile>> ListFirst(
+      const std::vector<std::string>& folders) override {
+    std::vector<StoredFile> first;
+    for (const auto batch : std::views::chunk(folders, kMaxBatchFiles)) {
+      for (const auto& files :
+           Overlap(&S3Storage::ListFirstOf, {batch.begin(), batch.end()})) {
+        if (!files.ok()) return files.status();
+        first.insert(first.end(), files->begin(), files->end());
+      }
+    }
+    SortListing(&first);
+    return first;
   }
 
   absl::StatusOr<std::vector<StoredFile>> ListAfter(
       const std::string& name) override {
-    return ListPages("", address_.prefix + name);
+    const std::string folder = name.substr(0, name.find('/') + 1);
+    return ListPages(
+        {{"prefix", address_.prefix + folder},
+         {"start-after", name == folder ? "" : address_.prefix + name}});
   }
 
-  absl::StatusOr<std::vector<StoredFile>> ListPages(const std::string& folder,
-                                                    const std::string& after) {
+  absl::StatusOr<std::vector<StoredFile>> ListFirstOf(
+      const std::string& folder) {
+    return ListPages({{"prefix", absl::StrCat(address_.prefix, folder, "/")},
+                      {"max-keys", absl::StrCat(kFirstFiles)}},
+                     kFirstFiles);
+  }
+
+  absl::StatusOr<std::vector<StoredFile>> ListPages(Query query,
+                                                    size_t enough = SIZE_MAX) {
     Listing listing;
-    std::string token;
+    std::string& token = query["continuation-token"];
     for (size_t pages = 0; pages < kMaxS3Pages; ++pages) {
-      absl::StatusOr<S3Page> page =
-          ReadPage(address_.prefix + folder, after, token);
+      absl::StatusOr<S3Page> page = ReadPage(query);
       if (!page.ok()) return page.status();
       if (absl::Status bad = AddPage(*page, &listing); !bad.ok()) return bad;
-      if (page->next_token.empty()) {
+      if (page->next_token.empty() || listing.files.size() >= enough) {
         SortListing(&listing.files);
         return std::move(listing.files);
       }
@@ -166,13 +191,9 @@ class S3Storage : public Storage {
         "; check that --s3-endpoint is an S3 API with ListObjectsV2"));
   }
 
-  absl::StatusOr<S3Page> ReadPage(const std::string& prefix,
-                                  const std::string& after,
-                                  const std::string& token) {
-    std::map<std::string, std::string> query = {{"list-type", "2"}};
-    if (!prefix.empty()) query["prefix"] = prefix;
-    if (!after.empty()) query["start-after"] = after;
-    if (!token.empty()) query["continuation-token"] = token;
+  absl::StatusOr<S3Page> ReadPage(Query query) {
+    std::erase_if(query, [](const auto& one) { return one.second.empty(); });
+    query["list-type"] = "2";
     const absl::StatusOr<std::string> body =
         Call("list", "",
              {.url = address_.QueryUrl(query),
@@ -186,6 +207,12 @@ class S3Storage : public Storage {
   }
 
   absl::Status AddPage(const S3Page& page, Listing* listing) const {
+    for (absl::string_view folder : page.folders) {
+      if (!absl::ConsumePrefix(&folder, address_.prefix)) {
+        return BadListing("objects of another path");
+      }
+      listing->files.push_back({PrintableText(folder), 0});
+    }
     for (const StoredFile& object : page.objects) {
       absl::string_view key = object.name;
       if (!absl::ConsumePrefix(&key, address_.prefix)) {

@@ -57,6 +57,8 @@ std::optional<S3Page> ParseS3Page(const std::string& xml) {
   if (!root) return std::nullopt;
   S3Page page;
   for (const auto& [name, element] : *root) {
+    if (name == "CommonPrefixes")
+      page.folders.push_back(ChildText(element, "Prefix"));
     if (name != "Contents") continue;
     StoredFile object{ChildText(element, "Key")};
     if (object.name.empty() ||

@@ -12,8 +12,9 @@ namespace kv739::backup {
 
 // Of ListObjectsV2.
 struct S3Page {
-  std::vector<StoredFile> objects;  // with their whole keys
-  std::string next_token;           // empty on the last page
+  std::vector<StoredFile> objects;   // with their whole keys
+  std::vector<std::string> folders;  // with a delimiter: the common prefixes
+  std::string next_token;            // empty on the last page
 };
 // None unless it is a whole page: a short listing would hide restore points.
 std::optional<S3Page> ParseS3Page(const std::string& xml);

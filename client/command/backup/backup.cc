@@ -183,7 +183,7 @@ void AddSourceOptions(CLI::App* verb, BackupArguments* a) {
           "Maximum bytes per second of a full copy, such as 50M")
       ->type_name("BYTES");
   verb->add_flag("--new-cluster", a->new_cluster,
-                 "Continue even if URL holds another cluster's backup");
+                 "Take URL over from another cluster; pass it once");
   verb->add_flag("--plaintext", a->plaintext,
                  "Back up an encrypting cluster without --key-file");
 }
@@ -320,28 +320,35 @@ void AddRestoreOptions(CLI::App* verb, BackupArguments* a) {
 void AddStandbyFollowOptions(CLI::App* verb, BackupArguments* a) {
   AddBackupUrl(verb, a)->required();
   verb->add_flag("--replace", a->replace,
-                 "Replace the keys of a cluster that awaits no restore");
+                 "Replace the keys of a demoted cluster");
+  AddNumberOption(verb, "--discard-after", &a->discard_after,
+                  "Discard the writes since the promotion at point N")
+      ->needs("--replace");
   AddTempDir(verb, a);
   AddStorageOptions(verb, a);
   verb->footer(
       "Runs until SIGTERM or until the cluster is promoted, and then exits "
       "with status 0. It retries while the cluster or the storage is "
-      "unavailable. The standby serves no keys.");
+      "unavailable; with --timeout, only once it has started. The standby "
+      "serves no keys, and has its primary's tokens.");
 }
 
 void AddPromoteOptions(CLI::App* verb, BackupArguments* a) {
   AddBackupUrl(verb, a)->required();
   AddNumberOption(verb, "--at-least", &a->at_least,
                   "Require the restore point that `demote` has printed");
-  verb->add_flag("--force", a->force,
-                 "Even if the primary seems to run, or URL cannot be read");
+  verb->add_flag(
+      "--force", a->force,
+      "Open the newest intact point, even if the primary seems to run");
   verb->add_flag("--incomplete", a->incomplete,
                  "Even if the standby is between two restore points");
-  verb->add_flag("--with-tokens", a->with_tokens, "Also copy access tokens");
+  verb->add_flag("--with-tokens", a->with_tokens,
+                 "Also copy tokens to a standby that 0.6.0 has kept");
   AddTempDir(verb, a);
   AddStorageOptions(verb, a);
   verb->footer(
       "This command cannot stop the old primary: demote or stop it first. "
+      "It waits for files that are late, up to --timeout (default: 60 s). "
       "After an interruption, run the same command again.");
 }
 

@@ -77,6 +77,7 @@ struct BackupArguments {
 
   // standby
   std::optional<uint64_t> at_least;
+  std::optional<uint64_t> discard_after;
   bool force = false;
   bool incomplete = false;
   bool undo = false;

@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "kv/base/fields.h"
 #include "kv/directory/field_codec.h"
-#include "kv/format/records.h"
 #include "raft/planted.h"
 #include "server/membership/directory_client.h"
 #include "server/replica/backup/backup_reply.h"
@@ -19,8 +18,7 @@
 namespace kv739::server {
 namespace {
 
-constexpr size_t kMaxBackupEntries = 256;    // that wait to be applied
-constexpr size_t kMaxRestoredBackups = 256;  // the newest are remembered
+constexpr size_t kMaxBackupEntries = 256;  // that wait to be applied
 
 std::vector<kv::ClusterFacts::Server> DescribeDisks(const kv::ClusterMap& map,
                                                     const RoomReports& rooms) {
@@ -38,6 +36,11 @@ std::vector<kv::ClusterFacts::Server> DescribeDisks(const kv::ClusterMap& map,
     }
   }
   return servers;
+}
+
+bool DecodeToken(absl::string_view encoded, kv::AccessToken* token) {
+  kv::Reader in(encoded);
+  return kv::Read(&in, kv::kTokenLayout(*token)) && in.done();
 }
 
 // Sends the answer to a round to group 0's leader. It takes a failure for
@@ -276,8 +279,7 @@ class BackupTask final : public ReplicaTask {
   void Serve(Operation request, const kv::RestoreToken& restored) {
     if (!HasDirectory(request)) return;
     kv::SetToken change;
-    kv::Reader in(restored.encoded);
-    if (!kv::Read(&in, kv::kTokenLayout(change.token)) || !in.done()) {
+    if (!DecodeToken(restored.encoded, &change.token)) {
       return ReplyToBackup(context_, request, {"malformed token"});
     }
     for (const kv::AccessToken& token :
@@ -288,6 +290,45 @@ class BackupTask final : public ReplicaTask {
           {absl::StrCat("another token is named ", token.name)});
     }
     Change(std::move(request), change);
+  }
+
+  // Otherwise it answers as a server of 0.6.0 does.
+  bool HasLevel15(Operation& request) {
+    if (!HasDirectory(request)) return false;
+    if (context_.machine().directory()->stores_files()) return true;
+    context_.Answer(request, kv::Failure(kv::Code::kInvalidArgument,
+                                         "some servers still run 0.6.0"));
+    return false;
+  }
+
+  void Serve(Operation request, const kv::CopyTokens& copy) {
+    if (!HasLevel15(request)) return;
+    kv::SetStandbyTokens change{copy.term, copy.step};
+    for (const std::string& token : copy.encoded) {
+      if (change.tokens.size() == kv::kMaxTokens ||
+          !DecodeToken(token, &change.tokens.emplace_back())) {
+        return ReplyToBackup(context_, request, {"malformed tokens"});
+      }
+    }
+    Change(std::move(request), change);
+  }
+
+  void Serve(Operation request, const kv::ListRevocations& /*list*/) {
+    if (!HasLevel15(request)) return;
+    auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
+      ReplyToBackup(
+          context_, asked,
+          {.revocations = context_.machine().directory()->revocations});
+    };
+    context_.ConfirmLeadership(Continue(std::move(request), then));
+  }
+
+  void Serve(Operation request, const kv::RestoreRevocations& restored) {
+    if (!HasLevel15(request)) return;
+    if (!kv::CheckRevocations(restored.ids).ok()) {
+      return ReplyToBackup(context_, request, {"malformed revocations"});
+    }
+    Change(std::move(request), kv::AddRevocations{restored.ids});
   }
 
   void Serve(Operation request, const kv::ListNamespaces& /*list*/) {
@@ -306,46 +347,9 @@ class BackupTask final : public ReplicaTask {
     Change(std::move(request), kv::AddNamespace{restored.settings});
   }
 
-  void Serve(Operation request, const kv::RestoredFrom& from) {
-    if (!HasDirectory(request)) return;
-    auto then = [this, from](Operation& asked, const kv::Result& /*ok*/) {
-      std::string record;
-      const absl::Status read =
-          context_.machine()
-              .NewView()
-              ->Get(kv::MetaRecordKey(context_.group(),
-                                      kv::MetaRecord::kRestoredBackups),
-                    &record)
-              .status();
-      if (!read.ok()) {
-        return context_.Answer(asked, kv::Failure(kv::Code::kUnavailable,
-                                                  std::string(read.message())));
-      }
-      CheckOrAdd(std::move(asked), from,
-                 kv::DecodeFields<kv::SetRestoredBackups>(record).value_or(
-                     kv::SetRestoredBackups()));
-    };
-    context_.ConfirmLeadership(Continue(std::move(request), std::move(then)));
-  }
-
-  // Only one restore runs at a time, so no other entry changes `known`.
-  void CheckOrAdd(Operation request, const kv::RestoredFrom& from,
-                  kv::SetRestoredBackups known) {
-    std::vector<uint64_t>& backups = known.backups;
-    if (from.replaces_all_keys) backups.clear();
-    const bool found =
-        absl::c_find_first_of(backups, from.backups) != backups.end();
-    if (found || !from.add) {
-      return ReplyToBackup(
-          context_, request,
-          {found ? "" : "the cluster was not restored from it"});
-    }
-    if (backups.size() >= kMaxRestoredBackups) backups.erase(backups.begin());
-    backups.push_back(from.backups.front());
-    auto then = [this](Operation& asked, const kv::Result& /*result*/) {
-      ReplyToBackup(context_, asked, {});
-    };
-    context_.Propose(known, 1, Continue(std::move(request), then));
+  void Serve(Operation request, const kv::RestoredFrom& /*from*/) {
+    context_.Answer(request, kv::Failure(kv::Code::kInvalidArgument,
+                                         "this request is retired"));
   }
 
   void Serve(Operation request, const kv::AdoptRedisPrefix& adopt) {

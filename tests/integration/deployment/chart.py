@@ -133,6 +133,7 @@ class Chart(unittest.TestCase):
             "hostNames={}": "hostNames",
             "settings.tls.mode=false": "the chart sets",
             "restore.claim=,restore.args={--with-tokens}": "need a backup",
+            "restore.claim=c,restore.args={--replace}": "newer data",
             "backup.args={}": "args",
             "standby.url=s3://a/b": "--s3-endpoint",
             "standby.url=s3://a/b,restore.claim=c": "remove the restore values",

@@ -223,6 +223,8 @@ def lose_the_cluster(page: Page, servers: fixture.Process) -> None:
     wait_for("closed keys", lambda: "restore" in run("get users/1 --timeout 300").stderr)
     page.run("kv739 restore")
     page.run("kv739 status")
+    fails(f"backup create {MAIN}", 1, "--new-cluster")
+    page.run("kv739 backup create")
     check(keys() == KEYS and version_of("users/1") > old_version, keys())
 
 
@@ -296,7 +298,7 @@ def changed(file: Path, content: bytes) -> Iterator[None]:
 
 
 def corrupt_a_backup(page: Page) -> None:
-    lost = max(Path(MAIN).iterdir())
+    lost = sorted(Path(MAIN).iterdir())[-2]
     succeeds(f"backup create {MAIN} --name main --keep-feed")
     succeeds("set users/2 Bob")
     save_point()
@@ -319,8 +321,8 @@ def corrupt_a_backup(page: Page) -> None:
     page.run("kv739 backup create")
     page.run("kv739 backup prune")
     prune = f"backup prune {MAIN} --keep 1s"
-    wait_for("an old chain", lambda: report(prune + " --dry-run")["removed_chains"])
-    check(report(prune)["removed_chains"] == [file.parent.name], file)
+    wait_for("old chains", lambda: len(report(prune + " --dry-run")["removed_chains"]) == 2)
+    check(report(prune)["removed_chains"][-1] == file.parent.name, file)
     fails(prune, 0, f"{lost.name} is kept")
     check(report(f"backup verify {MAIN}")["good"], "the new chain is corrupt")
 

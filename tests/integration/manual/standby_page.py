@@ -42,6 +42,8 @@ class S3(http.server.BaseHTTPRequestHandler):
     wbufsize = -1
     objects: dict[str, bytes] = {}
     denied: dict[str, str] = {}  # for an access key, the end of the paths that fail
+    listed: set[str] = set()
+    hangs = threading.Event()
 
     def log_message(self, *_: Any) -> None:
         pass
@@ -58,6 +60,10 @@ class S3(http.server.BaseHTTPRequestHandler):
         self.reply(200)
 
     def do_GET(self) -> None:
+        if S3.hangs.is_set():
+            self.close_connection = True
+            self.rfile.read()  # until the program gives up
+            return None
         path, _, query = self.path.partition("?")
         denied = S3.denied.get(re.findall(r"Credential=(\w+)", self.headers["Authorization"])[0])
         if denied is not None and path.endswith(denied):
@@ -67,11 +73,18 @@ class S3(http.server.BaseHTTPRequestHandler):
         if not query:
             return self.reply(404, b"<Error><Code>NoSuchKey</Code></Error>")
         bucket, given = path.rstrip("/") + "/", dict(urllib.parse.parse_qsl(query))
-        listed = "".join(
-            f"<Contents><Key>{name[len(bucket):]}</Key><Size>{len(data)}</Size></Contents>"
-            for name, data in sorted(self.objects.copy().items())
-            if name.startswith(bucket + given["prefix"])
-            and name > bucket + given.get("start-after", ""))
+        prefix, rows = bucket + given["prefix"], {}
+        for name, data in sorted(self.objects.copy().items()):
+            if not name.startswith(prefix) or name <= bucket + given.get("start-after", ""):
+                continue
+            if "delimiter" in given and "/" in name[len(prefix):]:
+                folder = name[len(bucket):name.index("/", len(prefix)) + 1]
+                rows[folder] = f"<CommonPrefixes><Prefix>{folder}</Prefix></CommonPrefixes>"
+            elif len(rows) != int(given.get("max-keys", -1)):
+                rows[name] = (f"<Contents><Key>{name[len(bucket):]}</Key>"
+                              f"<Size>{len(data)}</Size></Contents>")
+        S3.listed.update(rows)
+        listed = "".join(rows.values())
         self.reply(200, f"<ListBucketResult>{listed}<IsTruncated>false</IsTruncated>"
                         "</ListBucketResult>".encode())
 
@@ -82,7 +95,7 @@ class Site(fixture.Cluster):
         self.config.write_text(header + self.config.read_text())
         self.settings.write_text(
             f"tls: {{mode: require, ca: {keys}/ca.crt, certificate: {keys}/localhost.crt, "
-            f"key: {keys}/localhost.key}}\n")
+            f"key: {keys}/localhost.key{f', revoked: {keys}/revoked.crl' * (name == 'west')}}}\n")
         self.environment |= {
             "KV739_CA": f"{keys}/ca.crt", "KV739_CERT": f"{keys}/root.crt",
             "KV739_KEY": f"{keys}/root.key", "OPTIONS": options,
@@ -164,11 +177,13 @@ class Clients:
 class StandbyPage(fixture.Case):
     def setUp(self) -> None:
         self.steps = recipes.parse_page(PAGE.read_text())
+        self.tokens: list[str] = []
         storage = http.server.ThreadingHTTPServer(("127.0.0.1", 0), S3)
         threading.Thread(target=storage.serve_forever, daemon=True).start()
         self.addCleanup(storage.server_close)
         self.addCleanup(storage.shutdown)
-        for command in ("ca", "server localhost 127.0.0.1", "user root --role admin"):
+        for command in ("ca", "server localhost 127.0.0.1", "user root --role admin",
+                        "user ann --role reader"):
             self.cluster.kv739("cert", *command.split())
         (self.home / "backup.key").write_text(random.randbytes(32).hex())
         options = (f"--s3-endpoint http://127.0.0.1:{storage.server_port} "
@@ -200,7 +215,7 @@ class StandbyPage(fixture.Case):
         old.run("kv739 get account/1 --timeout 300", 3, "demoted")
         old.run("kv739 status", 4, "demoted")
         wait_for("the metric", lambda: old.metric("kv739_standby_switching") == 1)
-        new.run(promote.command.replace("815", "99999"), 1, "not 99999")
+        new.run(promote.command.replace("815", "99999 --timeout 1000"), 1, "not 99999")
         promote.command = promote.command.replace("815", point)
         self.type(new, promote)
         self.clients.check(new, self.clients.acknowledged.copy())
@@ -208,12 +223,31 @@ class StandbyPage(fixture.Case):
         self.assertEqual(follower.wait(fixture.TIMEOUT_S), 0, follower.output())
         self.clients.use(new)
 
+    def add_token(self, site: Site, name: str) -> None:
+        self.tokens.append(site.kv739("token", "add", name, "--role", "reader").stdout.strip())
+
+    def accepted(self, site: Site) -> list[bool]:
+        """For each token so far, and for the certificate of ann."""
+        callers = [f"env -u KV739_CERT -u KV739_KEY KV739_TOKEN={one}" for one in self.tokens]
+        callers.append(f"env KV739_CERT={self.home}/ann.crt KV739_KEY={self.home}/ann.key")
+        return [site.call([*caller.split(), "kv739", "get", ACCOUNTS[0], "--timeout", "3000"]
+                          ).returncode == 0 for caller in callers]
+
+    def add_old_chains(self) -> set[str]:
+        """Returns a name from each of those that nobody needs to list."""
+        names = [[f"/west/main/2020010{day}t000000z-00000001/{1:012}-{n:013}-00000001-0000.events"
+                  for n in range(101)] for day in range(1, 4)]
+        S3.objects.update({name: b"x" for chain in names for name in chain})
+        return {chain[-1] for chain in names[:-1]}
+
     def set_up_standby(self) -> tuple[fixture.Process, fixture.Process]:
         east, west = self.east, self.west
         east.start()
         with east.redis() as connection:
             connection.call("MSET", *(part for name in ACCOUNTS for part in (name, "100")))
-        east.run("kv739 namespace add old --prefix old/ && kv739 token add app --role reader")
+        east.run("kv739 namespace add old --prefix old/")
+        for name in ("leaked", "app"):
+            self.add_token(east, name)
         self.clients = Clients([east, west])
         self.addCleanup(self.clients.stopped.set)
         backup = self.back_up(east, self.take("kv739 backup follow", "east").command)
@@ -274,8 +308,14 @@ class StandbyPage(fixture.Case):
         self.planned = [self.take("kv739 standby demote", "east"),
                         self.take("kv739 standby promote", "west")]
         disaster = self.take("kv739 standby promote", "west")
+        unneeded = self.add_old_chains()
         self.switch(east, west, WEST, follower)
-        west.run("kv739 token list", 0, "app")
+        self.assertFalse(unneeded & S3.listed)
+        self.assertEqual(self.accepted(west), [True, True, True])
+        west.run("kv739 token remove leaked")
+        self.add_token(west, "app")
+        self.cluster.kv739("cert", "revoke", "ann.crt", "--dir", ".")
+        wait_for("the revocation", lambda: self.accepted(west) == [False, False, True, False])
         west.run(self.service(WEST), 0, "has taken over")
         west.run(f"kv739 standby follow {WEST} --replace $OPTIONS", 0, "has taken over")
         west.run(f"kv739 backup create {WEST} $OPTIONS", 1, "another cluster")
@@ -285,15 +325,21 @@ class StandbyPage(fixture.Case):
         self.type(east, self.take("kv739 standby demote", "east"))
         self.type(east, self.take("kv739 backup forget", "east"))
         follow = self.take("kv739 standby follow", "east").command
+        own = east.kv739("token", "add", "own", "--role", "admin").stdout.strip()
+        east.run(f"env -u KV739_CERT -u KV739_KEY KV739_TOKEN={own} {follow}", 1,
+                 "primary's tokens")
         follower = east.begin(follow).says("the standby has restore point")
         east.run(f"kv739 standby promote {WEST} $OPTIONS", 1, f"standby of {EAST}")
         self.switch(west, east, EAST, follower)
+        self.assertEqual(self.accepted(east), [False, False, True, False])
 
         # East is the primary again, and is lost.
         west_backup.stop()
         url = "s3://west/second"
         east_backup = self.back_up(east, f"kv739 backup follow {url} $OPTIONS")
         follow = f"kv739 standby follow {url} --replace $OPTIONS"
+        west.run(follow, 1, "backup forget main")
+        west.run("kv739 backup forget main")
         followers = [west.begin(follow).says("the standby has"), west.begin(follow)]
         wait_for("one to give way", lambda: [1] == [one.poll() for one in followers if one.poll()])
         saved = self.clients.acknowledged.copy()
@@ -307,6 +353,11 @@ class StandbyPage(fixture.Case):
         S3.denied = {"west": ""}
         west.run(disaster.command, 1, "--force")
         S3.denied = {}
+        S3.hangs.set()
+        west.run(f"{disaster.command} --timeout 1000", 3, "without --force")
+        S3.hangs.clear()
+        for verb in ("demote", f"promote {url} $OPTIONS", f"follow {url} $OPTIONS"):
+            east.run(f"kv739 standby {verb} --timeout 500 --connect-timeout 100", 3)
         self.type(west, disaster, "--force")
         self.clients.check(west, saved)
         self.clients.use(west)
@@ -337,15 +388,28 @@ class LostStorage(fixture.Case):
         self.assertIn(f"standby of {backup};", typo.stderr.replace("file://", ""))
         shutil.rmtree(backup)
         promote = ["standby", "promote", backup, "--force", "--with-tokens"]
-        self.assertIn("no tokens", standby.kv739(*promote).stderr)
+        self.assertIn("no restore point", standby.kv739(*promote).stderr)
         self.assertEqual(standby.kv739("get", "a").stdout.strip(), "new")
 
         # A forgotten service must not bring the old keys back.
         (primary.home / "newer").rename(backup)
-        self.assertNotIn("no tokens", standby.kv739(*promote).stderr)
         standby.kv739("standby", "demote")
-        standby.spawn(follow).says("has no point after").stop()
+        self.assertIn("--discard-after", standby.call(follow).stderr)
         standby.kv739("standby", "demote", "--undo")
+
+    def test_a_demotion_does_not_wait_for_the_periodic_point(self) -> None:
+        primary = self.cluster
+        primary.configure(3)
+        primary.start()
+        follow = "kv739 backup follow backup --point-every 5m"
+        primary.spawn(follow.split()).says("saved restore")
+        last = 0
+        for change in ("put a 1", "namespace add new --prefix new/"):
+            primary.kv739(*change.split())
+            point = primary.kv739("standby", "demote", "backup", "--timeout", "20000").stdout
+            self.assertGreater(int(point), last)
+            last = int(point)
+            primary.kv739("standby", "demote", "--undo")
 
 
 if __name__ == "__main__":

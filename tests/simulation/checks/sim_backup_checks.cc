@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/backup/files/merge.h"
 #include "client/backup/files/state_reader.h"
 #include "client/backup/files/verify.h"
 #include "tests/simulation/machine/sim_server.h"
@@ -225,6 +226,20 @@ absl::StatusOr<BackupChecks::State> BackupChecks::ReadState(
   }
 }
 
+std::set<std::string> BackupChecks::RemovedKeys(const backup::Chain& chain) {
+  backup::MergeInput input{.function = chain.head.function,
+                           .cuts = {chain.newest_point->SlotSerials()}};
+  for (const backup::FileRef& file : chain.events)
+    input.events.push_back({file});
+  backup::MemoryStorage scratch;
+  backup::Merge merge(&repository_, &scratch, std::move(input));
+  std::set<std::string> removed;
+  while (const backup::MergedRecord* next = merge.Next().value()) {
+    if (!next->record.exists()) removed.emplace(next->record.key);
+  }
+  return removed;
+}
+
 // The model removes a key at the next entry, which may come after the cut.
 BackupChecks::State BackupChecks::ModelState(const backup::Chain& chain,
                                              uint64_t step) const {
@@ -280,8 +295,11 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
     if (value.expiry == 0) continue;
     point.keys[key].time_left = value.expiry - clocks[world_->SlotOf(key)];
   }
-  if (world_->profile().has(Fault::kStandby))
-    all_points_[manifest.ToString()] = point;
+  if (!world_->profile().has(Fault::kStandby)) return;
+  point.removed = RemovedKeys(chain);
+  point.tokens = chain.tokens;
+  point.revocations = chain.revocations;
+  all_points_[manifest.ToString()] = point;
 }
 
 }  // namespace kv739::world

@@ -37,6 +37,11 @@ struct CheckedPoint {
   std::map<std::string, Value> keys;
   // A point with a date in the future is no newer than the next of its chain.
   uint64_t latest_unix_ms = UINT64_MAX;
+  // Only for a standby.
+  std::set<std::string> removed =
+      {};  // the last event is a delete or an expiry
+  std::vector<std::string> tokens = {};
+  std::vector<std::string> revocations = {};
 };
 
 class BackupChecks {
@@ -95,6 +100,7 @@ class BackupChecks {
   void CheckPoint(const backup::FileName& manifest, const backup::Chain& chain);
   const Attempt* AttemptOf(const backup::Cut& cut) const;
   absl::StatusOr<State> ReadState(const backup::Chain& chain);
+  std::set<std::string> RemovedKeys(const backup::Chain& chain);
   State ModelState(const backup::Chain& chain, uint64_t step) const;
 
   World* const world_;

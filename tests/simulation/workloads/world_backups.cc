@@ -5,7 +5,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/net/tls.h"
+#include "kv/net/x509.h"
 #include "tests/simulation/machine/sim_clients.h"
+#include "tests/simulation/workloads/world_requests.h"
 #include "tests/simulation/world.h"
 
 namespace kv739::world {
@@ -42,6 +45,7 @@ backup::MergeLimits DrawMergeLimits(sim::SimRandom* random) {
 Backups::Backups(World* world, uint64_t seed)
     : world_(world),
       random_(seed),
+      access_random_(~seed),
       prefix_(DrawPrefix(*world, &random_)),
       key_(DrawEncryptionKey(*world, &random_)),
       checks_(world, &files_, key_),
@@ -74,6 +78,7 @@ void Backups::Start() {
   } else {
     WriteColdKey();
     if (p.has(Fault::kHiddenKeys)) HideKeys();
+    if (p.has(Fault::kStandby)) ChangeAccess();
   }
   date_offset_ms_ = static_cast<int64_t>(random_.Below(4'000)) - 2'000;
   if (p.has(Fault::kProgramFaults)) program_.MakeFaults();
@@ -114,6 +119,7 @@ backup::BackupOptions Backups::DrawOptions() {
   options.name = kBackupName;
   options.holder = "the simulator";
   options.prefix = prefix_;
+  options.new_cluster = world_->earlier() != nullptr && !restores_.inheriting();
   options.keep_feed = command_ == Command::kKeepFeed;
   if (random_.Chance(1, 4)) {
     options.bytes_per_second = random_.Between(2'000, 20'000);
@@ -225,6 +231,29 @@ std::string Backups::Unfinished() {
   }
   if (command_ == Command::kFollow) program_.RequestStop();
   return "a backup does not end";
+}
+
+// Adds, replaces or removes a token, or revokes a certificate.
+void Backups::ChangeAccess() {
+  sim::SimRandom& random = access_random_;
+  world_->queue().Add(
+      world_->now() + random.Below(3'000) * kMillisecond, [this, &random] {
+        if (world_->calm()) return;
+        ChangeAccess();
+        const auto map = world_->NewestMap();
+        if (map == nullptr || !map->stores_files()) return;
+        const std::string name = absl::StrCat("token", random.Below(3));
+        const std::string text = absl::StrCat(random.Next());
+        const uint64_t lot = random.Below(4);
+        if (lot == 0) return ProposeChange(world_, kv::RemoveToken{name});
+        if (lot == 1) {
+          return ProposeChange(world_,
+                               kv::AddRevocations{{HashToken(text).substr(
+                                   0, x509::kRevocationIdBytes)}});
+        }
+        ProposeChange(world_,
+                      kv::SetToken{{name, HashToken(text), {{Role::kReader}}}});
+      });
 }
 
 // ---- keys ----

@@ -61,9 +61,11 @@ class Backups {
 
   void WriteColdKey();
   void HideKeys();
+  void ChangeAccess();
 
   World* const world_;
   sim::SimRandom random_;
+  sim::SimRandom access_random_;
   const std::string prefix_;
   const std::optional<backup::EncryptionKey> key_;
   backup::MemoryStorage files_;

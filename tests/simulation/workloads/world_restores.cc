@@ -327,8 +327,7 @@ void Restores::OnCommitted(const LogFollower& log, const kv::Command& command,
   }
   const auto map =
       command.op == kv::Op::kDirectory ? log.machine().directory() : nullptr;
-  if (standby_)
-    return standby_->OnCommitted(command, map ? &map->restore : nullptr);
+  if (standby_) return standby_->OnCommitted(command, map.get());
   if (map == nullptr) return;
   const kv::RestoreState before = std::exchange(state_, map->restore);
   if (!before.running || state_.running) return;

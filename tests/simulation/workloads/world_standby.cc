@@ -9,7 +9,9 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/backup/files/verify.h"
 #include "kv/base/page_key.h"
+#include "kv/directory/field_codec.h"
 #include "kv/format/control.h"
 #include "tests/simulation/workloads/world_applications.h"
 #include "tests/simulation/workloads/world_backups.h"
@@ -77,6 +79,7 @@ void Standby::Start() {
   const std::vector<BackupChecks::FileChange>& history = source().history();
   while (!history[last_change_++].name.ends_with(".point")) {
   }
+  first_point_ = last_change_;
   // It ends after the first point, and mostly late.
   const uint64_t rest = history.size() - last_change_ + 1;
   last_change_ += std::max(random_.Below(rest), random_.Below(rest));
@@ -87,6 +90,7 @@ void Standby::Start() {
   }
   disaster_at_ = random_.Between(12'000, 22'000) * kMillisecond;
   lag_ms_ = random_.Chance(1, 2) ? 0 : random_.Below(5'000);
+  longest_delay_ms_ = random_.Chance(1, 3) ? 0 : random_.Between(200, 5'000);
   const Profile& p = world_->profile();
   for (const auto& process : processes_) {
     if (p.has(Fault::kProgramFaults)) process->program.MakeFaults();
@@ -101,21 +105,72 @@ void Standby::Start() {
 // The programs' date is that of the primary at the last change.
 void Standby::Replay() {
   const BackupChecks::FileChange& change = source().history()[replayed_++];
-  if (change.bytes) {
-    files_.files[change.name] = *change.bytes;
-  } else {
-    files_.files.erase(change.name);
-  }
+  Replicate(change);
   for (const auto& process : processes_) {
     const uint64_t date = change.unix_ms + lag_ms_;
     const uint64_t now = process->program.WallMillis();
     if (date > now)
       process->program.clock().StepWall(static_cast<int64_t>(date - now));
   }
-  if (replayed_ == last_change_) return Later(300, [this] { Promote(); });
+  if (replayed_ == last_change_) return Later(300, [this] { BeginDisaster(); });
   world_->queue().Add(
       std::max(world_->now(), disaster_at_ * replayed_ / last_change_),
       [this] { Replay(); });
+}
+
+// Some point always stays intact, so that the standby can be promoted.
+void Standby::Replicate(const BackupChecks::FileChange& change) {
+  const std::string& name = change.name;
+  if (!change.bytes || !backup::FileName::Parse(name)) {  // of a prune
+    if (has_lost_files_) return;
+    DeliverAll();
+    if (change.bytes) {
+      files_.files[name] = *change.bytes;
+    } else {
+      files_.files.erase(name);
+    }
+    return;
+  }
+  in_transit_[name] = *change.bytes;
+  if (longest_delay_ms_ == 0 || replayed_ == first_point_) return DeliverAll();
+  if (random_.Chance(1, 8))
+    files_.files[name] = change.bytes->substr(0, change.bytes->size() / 2);
+  if (at_least_ == 0 && replayed_ > first_point_ &&
+      random_.Chance(1, 3 * last_change_)) {
+    world_->journal().Note("file is lost",
+                           backup::FileName::Parse(name)->number);
+    has_lost_files_ = true;
+    in_transit_.erase(name);
+    return;
+  }
+  // Manifests are small, so they tend to overtake their files.
+  const bool is_small =
+      backup::FileName::Parse(name)->IsManifest() && random_.Chance(3, 4);
+  Later(longest_delay_ms_ / (is_small ? 10 : 1), [this, name] {
+    if (auto file = in_transit_.extract(name))
+      files_.files[name] = std::move(file.mapped());
+  });
+}
+
+void Standby::DeliverAll() {
+  for (auto& [name, bytes] : std::exchange(in_transit_, {}))
+    files_.files[name] = std::move(bytes);
+}
+
+// In a planned switch the files in transit still arrive.
+void Standby::BeginDisaster() {
+  if (at_least_ == 0 && random_.Chance(1, 3)) DeliverAll();
+  if (at_least_ == 0 && !std::exchange(in_transit_, {}).empty())
+    has_lost_files_ = true;
+  backup::MemoryStorage scratch;
+  backup::Repository repository(&files_, world_->earlier()->backups()->key());
+  const backup::Catalog catalog = *repository.List();
+  const std::optional<backup::FileName> due =
+      has_lost_files_ || !in_transit_.empty()
+          ? backup::VerifyBackup(&repository, &scratch)->newest_whole_point
+          : catalog.Newest(catalog.Points());
+  if (due) due_ = due->ToString();
+  Promote();
 }
 
 void Standby::Send(kv::Request request, uint64_t timeout,
@@ -184,11 +239,13 @@ void Standby::Promote() {
     return Later(500, [this] { Promote(); });
   }
   backup::StandbyJob job;
-  job.force = at_least_ == 0 && !world_->calm() && random_.Chance(1, 2);
+  job.force = has_lost_files_ ||
+              (at_least_ == 0 && !world_->calm() && random_.Chance(1, 2));
   job.at_least = job.force ? 0 : std::max<uint64_t>(at_least_, 1);
   forced_ = forced_ || job.force;
-  if (!std::exchange(promotes_, true) && job.force) {
-    storage_lost_ = true;
+  if (!std::exchange(promotes_, true) && job.force &&
+      (!has_lost_files_ || random_.Chance(1, 4))) {
+    storage_lost_ = was_blind_ = true;
     for (size_t n = 1; n < processes_.size(); ++n) {
       if (processes_[n]->program.running())
         processes_[n]->program.CrashAfter(1);
@@ -212,15 +269,18 @@ void Standby::OnPromoted(const SimProgram::Ending& ending) {
     return Fail("P51 a promotion succeeds, and keys are closed");
   finished_ = true;
   ++world_->result().promotions;
-  if (forced_) return;
-  const backup::Catalog catalog = backup::Catalog::FromListing(*files_.List());
-  const std::string newest = catalog.Newest(catalog.Points())->ToString();
-  const auto& points = source().all_points();
-  if (state_.standby.number < at_least_ ||
-      points.at(state_.standby.reached).highest_serial <
-          points.at(newest).highest_serial) {
+  const bool could_read =
+      !was_blind_ && processes_[0]->storage.failed_calls() == 0;
+  if ((forced_ && !could_read) || due_.empty()) return;
+  const CheckedPoint& opened = source().all_points().at(state_.standby.reached);
+  const CheckedPoint& due = source().all_points().at(due_);
+  // A later point may be of an older copy of the primary's data.
+  if (opened.manifest.number < at_least_ ||
+      (opened.highest_serial < due.highest_serial &&
+       (longest_delay_ms_ == 0 ||
+        opened.manifest.number < due.manifest.number))) {
     Fail(absl::StrCat("P51 ", state_.standby.reached, " is opened instead of ",
-                      newest));
+                      due_));
   }
 }
 
@@ -240,8 +300,9 @@ bool Standby::Hides(uint64_t step, bool stale) const {
 }
 
 void Standby::OnCommitted(const kv::Command& command,
-                          const kv::RestoreState* state) {
-  if (state != nullptr) return OnChanged(std::exchange(state_, *state));
+                          const kv::ClusterMap* map) {
+  if (map != nullptr)
+    return OnChanged(std::exchange(state_, map->restore), *map);
   if (command.op != kv::Op::kControl || !state_.standby.follows()) return;
   const std::optional<kv::Control> control = kv::DecodeControl(command.value);
   if (control && std::holds_alternative<kv::CollectPages>(*control)) {
@@ -249,7 +310,8 @@ void Standby::OnCommitted(const kv::Command& command,
   }
 }
 
-void Standby::OnChanged(const kv::RestoreState& before) {
+void Standby::OnChanged(const kv::RestoreState& before,
+                        const kv::ClusterMap& map) {
   const kv::Standby& was = before.standby;
   const kv::Standby& now = state_.standby;
   const bool is_corrupt = model().ValueOf(ForeignKey(world_)).exists();
@@ -281,6 +343,22 @@ void Standby::OnChanged(const kv::RestoreState& before) {
     opened_step_ = model().step();
     CheckKeys("opens");
   }
+  if (now.complete() || opened_step_) CheckAccess(map);
+}
+
+void Standby::CheckAccess(const kv::ClusterMap& map) {
+  const auto point = source().all_points().find(state_.standby.reached);
+  if (point == source().all_points().end() || !map.stores_files()) return;
+  std::vector<std::string> tokens;
+  tokens.reserve(map.tokens.size());
+  for (const kv::AccessToken& token : map.tokens)
+    tokens.push_back(kv::Encode(token, kv::kTokenLayout));
+  if (tokens == point->second.tokens &&
+      std::ranges::includes(map.revocations, point->second.revocations)) {
+    return;
+  }
+  Fail(absl::StrCat("P51 a standby lacks the tokens or revocations of point ",
+                    state_.standby.number));
 }
 
 // A key keeps the date that it got at the step that wrote it.
@@ -301,15 +379,17 @@ bool Standby::MayHaveExpired(const std::string& key, const std::string& bytes) {
   });
 }
 
-// A key that has expired at a point may have no event yet. The standby then
-// keeps it until its own clock reaches the key's date.
+// A key that has expired at a point may have no event yet. Only then the
+// standby keeps it, until its own clock reaches the key's date.
 bool Standby::ExpiresByItself(const std::string& key, const ModelValue& has) {
   const auto& points = source().all_points();
   const auto reached = points.find(state_.standby.reached);
   const auto last = std::find_if(
       std::make_reverse_iterator(std::next(reached)), points.rend(),
       [&](const auto& point) { return point.second.keys.contains(key); });
-  if (has.expiry == 0 || last == points.rend()) return false;
+  if (has.expiry == 0 || last == points.rend() ||
+      reached->second.removed.contains(key))
+    return false;
   const CheckedPoint::Value& had = last->second.keys.at(key);
   return had.bytes == has.bytes && had.time_left &&
          last->second.manifest.unix_ms + *had.time_left <=

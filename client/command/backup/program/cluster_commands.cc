@@ -19,11 +19,6 @@ namespace {
 
 constexpr uint64_t kAskAgainMs = 500;
 
-uint64_t PatienceMs(const Reporter& reporter) {
-  return absl::ToInt64Milliseconds(
-      reporter.context().Timeout(absl::Seconds(60)));
-}
-
 std::string ThisProcess() {
   std::array<char, HOST_NAME_MAX + 1> host = {};
   gethostname(host.data(), host.size() - 1);
@@ -187,6 +182,11 @@ std::string AbandonSummary(const backup::AbandonResult& result) {
 
 }  // namespace
 
+uint64_t PatienceMs(const Reporter& reporter) {
+  return absl::ToInt64Milliseconds(
+      reporter.context().Timeout(absl::Seconds(60)));
+}
+
 absl::Status RunCreate(const BackupJob& job) {
   const auto cluster = OpenCluster(&job.reporter);
   if (!cluster.ok()) return cluster.status();
@@ -275,7 +275,10 @@ absl::Status RunStandby(const BackupJob& job) {
       given.at_least.value_or(0),
       given.force,
       given.incomplete,
-      given.undo};
+      given.undo,
+      given.discard_after.value_or(0),
+      job.reporter.context().options.timeout_ms > 0,
+      OwnTokenHash(job.reporter.context())};
   if (given.verb == BackupArguments::Verb::kStandbyFollow) {
     const absl::Status status = backup::FollowAsStandby(standby);
     if (status.ok()) job.reporter.Note("`standby promote` has taken over");

@@ -18,6 +18,7 @@
 #include "kv/base/descriptor.h"
 #include "kv/base/fields.h"
 #include "kv/cluster/default_server.h"
+#include "kv/net/tls.h"
 #include "kv/request/recovery.h"
 
 namespace kv739::command {
@@ -199,6 +200,16 @@ absl::StatusOr<std::unique_ptr<backup::Environment>> OpenCluster(
   }
   return std::make_unique<ClusterEnvironment>(reporter, std::move(on_point),
                                               event_fd, *std::move(client));
+}
+
+std::string OwnTokenHash(const Context& context) {
+  absl::StatusOr<std::string> name =
+      kv::FindClusterOrDefault(context.options.config, context.io.env);
+  if (!name.ok()) return "";
+  const absl::StatusOr<kv::ClientSecurity> security =
+      kv::FindSecurity(context.options.security, context.io.env, &*name);
+  return security.ok() && !security->token.empty() ? HashToken(security->token)
+                                                   : "";
 }
 
 }  // namespace kv739::command

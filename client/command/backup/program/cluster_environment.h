@@ -18,6 +18,9 @@ using PointHandler = std::function<void(const backup::PointInfo&)>;
 absl::StatusOr<std::unique_ptr<backup::Environment>> OpenCluster(
     Reporter* reporter, PointHandler on_point = nullptr);
 
+// Of the token among those credentials; empty if they have none.
+std::string OwnTokenHash(const Context& context);
+
 }  // namespace kv739::command
 
 #endif  // KV739_CLIENT_COMMAND_BACKUP_PROGRAM_CLUSTER_ENVIRONMENT_H_

@@ -22,6 +22,8 @@ struct BackupJob {
 
 // ---- cluster_commands.cc ----
 
+uint64_t PatienceMs(const Reporter& reporter);  // --timeout, or its default
+
 absl::Status RunCreate(const BackupJob& job);
 absl::Status RunFollow(const BackupJob& job);
 absl::Status RunRestore(const BackupJob& job);

@@ -17,6 +17,9 @@ absl::Status WithFiles(FileCommand command, const BackupArguments& arguments,
                        Reporter& reporter) {
   backup::StorageOptions options = arguments.storage;
   options.timeout_ms = reporter.context().options.timeout_ms;
+  using Verb = BackupArguments::Verb;
+  if (arguments.verb == Verb::kPromote || arguments.verb == Verb::kDemote)
+    options.timeout_ms = static_cast<int>(PatienceMs(reporter));
   options.stop_retrying = [] { return StopSignal() != 0; };
   // Only `standby demote` may lack a URL, and then uses no files.
   const auto storage = arguments.url.empty()

@@ -9,6 +9,9 @@
 {{- if has "--dry-run" .Values.restore.args }}
 {{- fail "with --dry-run the Job would succeed and the cluster stay closed: remove it from restore.args" }}
 {{- end }}
+{{- if has "--replace" .Values.restore.args }}
+{{- fail "with --replace a second run of the Job would delete newer data, and a new cluster needs none: remove it from restore.args" }}
+{{- end }}
 {{- if and .Values.backup.enabled (eq (trimAll "/" $from) (.Values.backup.url | trimAll "/" | default (print $name "-backup"))) }}
 {{- fail (print "this release would write its own backup to " $from ", which it restores: choose another backup.url or release name") }}
 {{- end }}

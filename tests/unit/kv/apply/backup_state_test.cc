@@ -154,6 +154,21 @@ TEST_F(StandbyStateTest, NamesItsPrimaryOnlyWhileItServesKeys) {
   EXPECT_EQ(standby().PromotedFrom(), 0u);
 }
 
+TEST_F(StandbyStateTest, TakesTokensOnlyFromItsLastStep) {
+  const AccessToken own{"own", std::string(32, 'a'), {{Role::kAdmin}}};
+  const AccessToken copied{"copied", std::string(32, 'b'), {{Role::kReader}}};
+  ASSERT_TRUE(Apply(SetToken{own}));
+  EXPECT_FALSE(Apply(SetStandbyTokens{0, 0, {copied}})) << "no standby";
+  Reach(1, /*all=*/true);
+  Reach(2);
+  EXPECT_FALSE(Apply(SetStandbyTokens{0, 1, {copied}}));
+  ASSERT_TRUE(Apply(SetStandbyTokens{0, 2, {copied}}));
+  EXPECT_EQ(map_.tokens, std::vector{copied});
+  ASSERT_TRUE(Apply(Of(Step::kPromote, 2)));
+  ASSERT_TRUE(Apply(Of(Step::kOpen, 2)));
+  EXPECT_FALSE(Apply(SetStandbyTokens{0, 2, {}})) << "a late copy";
+}
+
 TEST_F(StandbyStateTest, OpensOnlyAtAPointAndAfterItsMark) {
   EXPECT_FALSE(Apply(Of(Step::kBegin, 1))) << "changes need a first point";
   Reach(1, /*all=*/true);

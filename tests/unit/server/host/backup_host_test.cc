@@ -19,6 +19,7 @@
 #include "client/backup/files/prune.h"
 #include "client/backup/files/verify.h"
 #include "client/backup/restore.h"
+#include "client/backup/standby.h"
 #include "kv/cluster/slot_route.h"
 #include "kv/collection/root.h"
 #include "kv/directory/directory.h"
@@ -370,110 +371,194 @@ TEST_F(BackupHostTest, UnrelatedClusterIsSavedOnlyOnRequest) {
   EXPECT_EQ(empty.All(), lost.All());
 }
 
-TEST_F(BackupHostTest, ACloneDoesNotContinueTheBackupOfALiveCluster) {
+TEST_F(BackupHostTest, ACloneDoesNotContinueABackupUnlessItIsToldTo) {
   BackupSite production(1, 1);
   production.Fill("k", 3);
   ASSERT_TRUE(Create(production).ok());
   BackupSite clone(2, 1);
   ASSERT_TRUE(Restore(clone).ok());
-  ASSERT_TRUE(Create(production).ok());
   EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
-  ASSERT_TRUE(Restore(clone, {.replace = true}).ok());
-  EXPECT_TRUE(Create(clone).ok());
-  EXPECT_TRUE(Create(clone).ok());
   ASSERT_TRUE(Create(production).ok());
-  EXPECT_THAT(Create(clone).status().message(), HasSubstr("--new-cluster"));
-  EXPECT_TRUE(Create(production).ok());
-}
 
-TEST_F(BackupHostTest, ACloneThatFollowsStopsWhenTheOriginalContinues) {
-  BackupSite production(1, 1);
-  ASSERT_TRUE(Create(production).ok());
-  BackupSite clone(2, 1);
-  ASSERT_TRUE(Restore(clone).ok());
-  size_t waits = 0;
-  clone.on_wait = [&] {
-    if (clone.points.size() == 1 && production.points.size() == 1) {
-      EXPECT_THAT(clone.lines, ::testing::Contains(HasSubstr("takes over")));
-      EXPECT_TRUE(Create(production).ok());
-    }
-    clone.stopped = ++waits > 5000 ||
-                    absl::StrContains(clone.lines.back(), "--new-cluster");
-  };
-  ASSERT_TRUE(
-      backup::FollowBackup(&clone, &repository_, &scratch_, options_).ok());
-  EXPECT_THAT(clone.lines, ::testing::Contains(HasSubstr("still saves")));
-  EXPECT_LE(clone.points.size(), 8u);
-  clone.on_wait = nullptr;
-  clone.stopped = false;
-  EXPECT_THAT(clone.StatsOf(0).backup.named.at(0).holder, HasSubstr("refuses"));
-  EXPECT_TRUE(Create(production).ok());
-
-  // The original is lost after all.
   options_.new_cluster = true;
   ASSERT_TRUE(Create(clone).ok());
   options_.new_cluster = false;
   EXPECT_TRUE(Create(clone).ok());
+  EXPECT_THAT(Create(production).status().message(),
+              HasSubstr("--new-cluster"));
 }
 
-TEST_F(BackupHostTest, ACloneSavesNoPointIfTheOriginalContinuesDuringItsCopy) {
-  BackupSite production(1, 1);
-  options_.keep_feed = true;
-  ASSERT_TRUE(Create(production).ok());
-  BackupSite clone(2, 1);
-  ASSERT_TRUE(Restore(clone).ok());
-  clone.on_wait = [&] {
-    if (repository_.List()->LastManifests().size() == 2) {
-      EXPECT_TRUE(Create(production).ok());
+TEST_F(BackupHostTest, AReplacedClusterStopsDespiteItsOldOption) {
+  BackupSite replaced(1, 1);
+  BackupSite successor(2, 1);
+  successor.date += 60'000;
+  options_.new_cluster = true;
+  size_t waits = 0;
+  replaced.on_wait = [&] {
+    if (replaced.points.size() == 1 && successor.points.empty()) {
+      EXPECT_TRUE(Create(successor).ok());
     }
+    replaced.stopped =
+        ++waits > 5000 ||
+        (!replaced.lines.empty() &&
+         absl::StrContains(replaced.lines.back(), "--new-cluster"));
   };
-  EXPECT_THAT(Create(clone).status().message(), HasSubstr("still saves"));
-  EXPECT_TRUE(clone.points.empty());
+  ASSERT_TRUE(
+      backup::FollowBackup(&replaced, &repository_, &scratch_, options_).ok());
+  EXPECT_THAT(replaced.lines, ::testing::Contains(HasSubstr("has taken over")));
+  EXPECT_LE(replaced.points.size(), 8u);
+  replaced.stopped = false;
+  EXPECT_THAT(Follow(replaced, [](size_t) { return false; }).message(),
+              HasSubstr("another cluster"));
 }
 
-TEST_F(BackupHostTest, RestoreOfOtherKeysDoesNotMakeAClusterRelated) {
-  BackupSite lost(1, 1);
-  lost.Fill("orders/", 3);
-  lost.Fill("users/", 3);
-  options_.prefix = "orders/";
-  ASSERT_TRUE(Create(lost).ok());
-  const auto orders = std::exchange(storage_.files, {});
-  options_.name = "users";
-  options_.prefix = "users/";
-  ASSERT_TRUE(Create(lost).ok());
-  BackupSite restored(2, 1);
-  ASSERT_TRUE(Restore(restored).ok());
-  EXPECT_TRUE(Create(restored).ok());
-
-  storage_.files = orders;
-  options_.name = "orders";
-  options_.prefix = "orders/";
-  EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
-  ASSERT_TRUE(Restore(restored, {.prefix = "orders/1"}).ok());
-  EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
-  ASSERT_TRUE(Restore(restored, {.replace = true}).ok());
-  EXPECT_TRUE(Create(restored).ok());
-
-  storage_.files.clear();
-  options_.name = "all";
-  options_.prefix = "";
-  ASSERT_TRUE(Create(lost).ok());
-  ASSERT_TRUE(Restore(restored, {.replace = true}).ok());
-  storage_.files = orders;
-  options_.name = "orders";
-  options_.prefix = "orders/";
-  EXPECT_THAT(Create(restored).status().message(), HasSubstr("--new-cluster"));
-}
-
-TEST_F(BackupHostTest, RestoredOrRecoveredClusterContinuesTheBackup) {
+TEST_F(BackupHostTest, RecoveredClusterContinuesTheBackup) {
   BackupSite lost(1, 1);
   ASSERT_TRUE(Create(lost).ok());
-  BackupSite restored(2, 1);
-  ASSERT_TRUE(Restore(restored).ok());
-  EXPECT_TRUE(Create(restored).ok());
   BackupSite recovered(3, 1);
   recovered.survey.earlier_generations = {lost.hosts.newest_map()->generation};
   EXPECT_TRUE(Create(recovered).ok());
+}
+
+TEST_F(BackupHostTest, ARestoreKeepsCertificatesRevoked) {
+  BackupSite lost(1, 1);
+  const std::vector ids = {std::string(16, 'r')};
+  lost.Ask(0, kv::RestoreRevocations{ids});
+  ASSERT_TRUE(Create(lost).ok());
+  BackupSite restored(2, 1);
+  ASSERT_TRUE(Restore(restored).ok());
+  EXPECT_EQ(restored.Ask(0, kv::ListRevocations()).revocations, ids);
+}
+
+class StandbyHostTest : public BackupHostTest {
+ protected:
+  StandbyHostTest() { options_.keep_feed = true; }
+
+  // Returns the file with the point's events.
+  std::string SavePoint(const std::string& value) {
+    EXPECT_TRUE(primary_.Put("k", value).ok());
+    primary_.date += 40'000;  // so that a follower need not stop at each point
+    const std::string point = Create(primary_).value().point.manifest;
+    std::string events;
+    for (const auto& [name, bytes] : storage_.files) {
+      if (name.ends_with(".events") && name < point) events = name;
+    }
+    return events;
+  }
+  backup::StandbyJob Job(BackupSite& site) {
+    return {.environment = &site,
+            .repository = &repository_,
+            .scratch = &scratch_,
+            .options = {.replace = true, .patience_ms = 3000}};
+  }
+  // Until the standby has made a step.
+  absl::Status Step(const backup::StandbyJob& job) {
+    const size_t seen = standby_.points.size();
+    const uint64_t end = standby_.NowMicros() + 10'000'000;
+    standby_.on_wait = [&] {
+      standby_.stopped =
+          standby_.points.size() > seen || standby_.NowMicros() > end;
+    };
+    const absl::Status status = backup::FollowAsStandby(job);
+    standby_.on_wait = nullptr;
+    standby_.stopped = false;
+    return standby_.points.size() > seen ? absl::OkStatus() : status;
+  }
+  absl::Status Promote(bool force) {
+    backup::StandbyJob job = Job(standby_);
+    job.force = force;
+    job.at_least = force ? 0 : 1;
+    return backup::Promote(job).status();
+  }
+  absl::Status Demote() { return backup::Demote({&standby_}).status(); }
+
+  BackupSite primary_{1, 1};
+  BackupSite standby_{2, 1};
+};
+
+TEST_F(StandbyHostTest, FollowsAndOpensTheNewestIntactPoint) {
+  SavePoint("first");
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  SavePoint("second");
+  const uint64_t second = primary_.points.back().number;
+  auto late = storage_.files.extract(SavePoint("third"));
+  const uint64_t third = primary_.points.back().number;
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  EXPECT_EQ(standby_.points.back().number, second);
+
+  storage_.files.insert(std::move(late));
+  const std::string corrupt = SavePoint("fourth");
+  SavePoint("fifth");
+  storage_.files[corrupt].pop_back();
+  const std::string intact = absl::StrCat("intact restore point is ", third);
+  EXPECT_THAT(Promote(/*force=*/false).message(), HasSubstr(intact));
+  EXPECT_FALSE(standby_.Get("k").ok());
+  ASSERT_TRUE(Promote(/*force=*/true).ok());
+  EXPECT_THAT(standby_.lines.back(), HasSubstr("passed over"));
+  EXPECT_EQ(standby_.Get("k").value, "third");
+}
+
+TEST_F(StandbyHostTest, APromotionWaitsForALateFile) {
+  SavePoint("first");
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  auto late = storage_.files.extract(SavePoint("second"));
+  standby_.on_wait = [&] {
+    if (late && absl::StrContains(standby_.lines.back(), "waiting"))
+      storage_.files.insert(std::move(late));
+  };
+  ASSERT_TRUE(Promote(/*force=*/false).ok());
+  EXPECT_EQ(standby_.Get("k").value, "second");
+}
+
+TEST_F(StandbyHostTest, AnOlderPointRepairsAStepWhoseFileWasLost) {
+  SavePoint("first");
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  const std::string events = SavePoint("second");
+  standby_.writes_left = 0;
+  EXPECT_FALSE(backup::FollowAsStandby(Job(standby_)).ok());
+  standby_.writes_left = -1;
+  standby_.stopped = false;
+  ASSERT_FALSE(standby_.hosts.newest_map()->restore.standby.complete());
+  storage_.files.erase(events);
+  ASSERT_TRUE(Promote(/*force=*/true).ok());
+  EXPECT_EQ(standby_.Get("k").value, "first");
+}
+
+TEST_F(StandbyHostTest, ALeftoverReplaceDestroysNothing) {
+  SavePoint("first");
+  ASSERT_TRUE(standby_.Put("own", "key").ok());
+  EXPECT_THAT(Step(Job(standby_)).message(), HasSubstr("standby demote"));
+  ASSERT_TRUE(Demote().ok());
+  const kv::BackupInfo own{"own", "", kv::BackupInfo::Mode::kContinuous};
+  standby_.Ask(0, kv::HoldFeed{.info = own, .holder_id = 1, .sequence = 1});
+  EXPECT_THAT(Step(Job(standby_)).message(), HasSubstr("backup forget own"));
+  ASSERT_TRUE(backup::ForgetBackup(&standby_, "own", 3000).ok());
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  ASSERT_TRUE(Promote(/*force=*/true).ok());
+
+  backup::StandbyJob job = Job(standby_);
+  const uint64_t promoted_at = standby_.points.back().number;
+  SavePoint("later");
+  ASSERT_TRUE(Demote().ok());
+  EXPECT_THAT(Step(job).message(),
+              HasSubstr(absl::StrCat("--discard-after ", promoted_at)));
+  job.discard_after = promoted_at;
+  EXPECT_TRUE(Step(job).ok());
+}
+
+TEST_F(StandbyHostTest, APromotionReadsOnlyTheLastManifests) {
+  options_.point_every_ms = 100;
+  ASSERT_TRUE(Follow(primary_, [](size_t points) { return points < 40; }).ok());
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  SavePoint("last");
+  size_t reads = 0;
+  storage_.before = [&reads](backup::MemoryStorage::Call, const std::string&) {
+    ++reads;
+    return absl::OkStatus();
+  };
+  ASSERT_TRUE(Promote(/*force=*/false).ok());
+  EXPECT_EQ(standby_.Get("k").value, "last");
+  EXPECT_LT(reads, 25u);
 }
 
 TEST_F(BackupHostTest, BaseFromAReplicaThatLacksAKeyIsCopiedAgain) {

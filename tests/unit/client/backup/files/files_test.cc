@@ -271,13 +271,33 @@ TEST_P(AnyBackupFiles, OnlyManifestsWithNamespacesHaveFormat2) {
                     Code::kInvalidArgument, "its namespaces are invalid"));
 }
 
+TEST_F(BackupFiles, PartialListingsOrderChainsByNumbersAndNotByDates) {
+  const auto chains_of = [](const absl::StatusOr<Catalog>& catalog) {
+    std::set<std::string> chains;
+    for (const Catalog::File& file : catalog->files)
+      chains.insert(file.name.chain);
+    return chains;
+  };
+  const std::string oldest = AddChain(kNoon).folder;
+  const std::string misdated = AddChain(kNoon + 400 * kDay).folder;
+  const std::string previous = AddChain(kNoon + 2 * kDay).folder;
+  const std::string newest = AddChain(kNoon + 3 * kDay).folder;
+  EXPECT_EQ(chains_of(repository_.ListRecent()), (std::set{previous, newest}));
+  EXPECT_EQ(chains_of(repository_.ListRecent(misdated + "/")),
+            (std::set{misdated, previous, newest}));
+  EXPECT_EQ(repository_.ListRecent(points_[1].ToString())->Points().size(), 1U);
+  EXPECT_EQ(chains_of(repository_.ListOld(kNoon + kDay, newest)),
+            (std::set{oldest, newest}));
+  EXPECT_EQ(repository_.ReadHead(previous)->start.unix_ms, kNoon + 2 * kDay);
+}
+
 TEST_F(BackupFiles, ANewerFormatGivesBothNumbers) {
   AddChain(kNoon);
   std::string& file = storage_.files.at(points_.back().ToString());
   file[8] = 9;
   file = WithFreshChecksum(file);
   EXPECT_TRUE(Fails(StateAt(points_.back()).status(), Code::kUnimplemented,
-                    "format 9, but this program reads formats up to 2"));
+                    "format 9, but this program reads formats up to 3"));
 }
 
 TEST_F(BackupFiles, SizesBeyondTheLimitsAreRejected) {

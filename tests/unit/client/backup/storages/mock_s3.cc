@@ -316,7 +316,16 @@ MockS3::Reply MockS3::Page(const Request& request) const {
     return next != objects_.end() && absl::StartsWith(next->first, prefix);
   };
   std::string xml = "<ListBucketResult xmlns=\"urn:mock\">\n";
+  const bool groups = ValueOf(request.query, "delimiter") == "/";
   for (size_t i = 0; i < page_size_ && more(); ++i, ++next) {
+    const size_t slash = next->first.find('/', prefix.size());
+    if (groups && slash != std::string::npos) {
+      const std::string folder = next->first.substr(0, slash + 1);
+      absl::StrAppend(&xml, "<CommonPrefixes>", XmlElement("Prefix", folder),
+                      "</CommonPrefixes>\n");
+      next = std::prev(objects_.upper_bound(folder + "\xff"));
+      continue;
+    }
     absl::StrAppend(&xml, "<Contents>", XmlElement("Key", next->first),
                     "<Owner/><Size>", next->second.size(),
                     "</Size></Contents>\n");

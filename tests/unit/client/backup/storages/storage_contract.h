@@ -87,11 +87,14 @@ inline void ExpectStorageContract(Storage& storage, size_t large_bytes,
   EXPECT_EQ(Listed(storage), Lines({"a:1", "b-c/x_y.z:3", "b/10:0",
                                     absl::StrCat("b/2:", large_bytes)}));
   std::vector<StoredFile> later = storage.ListAfter("b/15").value();
-  // SeaweedFS sorts by folder first, so this file is later there. The two
-  // orders agree for a backup, whose folders have names of one length.
-  std::erase(later, StoredFile{"b-c/x_y.z", 3});
-  ASSERT_EQ(later.size(), skips_earlier_names ? 1u : 3u);
+  ASSERT_EQ(later.size(), skips_earlier_names ? 1u : 4u);
   EXPECT_EQ(later.back(), (StoredFile{"b/2", large_bytes}));
+  const std::vector<StoredFile> first = storage.ListFirst({"b", "c"}).value();
+  EXPECT_EQ(first.size(), skips_earlier_names ? 2u : 4u);
+  EXPECT_EQ(first.back(), later.back());
+  const std::vector<StoredFile> top = storage.ListTop().value();
+  EXPECT_EQ(top.front(), (StoredFile{"a", 1}));
+  EXPECT_EQ(top.back().name, skips_earlier_names ? "b/" : "b/2");
 
   for (const char* name :
        {"", "/a", "a/", "../a", "b/..", ".", "b/c/d", "A", "a?b", "a b"}) {
