@@ -395,7 +395,7 @@ absl::Status BackupRun::Commit(ActiveChain* chain, Contents contents) {
   const uint64_t unix_ms = contents.unix_ms = environment_.WallMillis();
   contents.tokens = cuts_.facts().tokens;
   contents.namespaces = cuts_.namespaces(options_.prefix);
-  contents.revocations = cuts_.revocations();
+  contents.traits = cuts_.traits();
   const bool verified = contents.counted.has_value();
   const bool repeats_point = continuous_ && contents.ends_run;
   const bool had_point = std::exchange(can_close_, false);

@@ -89,8 +89,8 @@ absl::StatusOr<FileName> ChainWriter::Commit(const EventBatch& events,
   if (contents.point && contents.namespaces != chain_.namespaces) {
     manifest.namespaces = std::move(contents.namespaces);
   }
-  if (contents.point && contents.revocations != chain_.revocations) {
-    manifest.revocations = std::move(contents.revocations);
+  if (contents.point && contents.traits != chain_.traits) {
+    manifest.traits = std::move(contents.traits);
   }
   manifest.point = std::move(contents.point);
   manifest.counted = std::move(contents.counted);

@@ -35,7 +35,7 @@ class ChainWriter {
     bool ends_run = false;
     bool mismatch = false;  // the files do not come to `counted`
     std::vector<kv::NamespaceSettings> namespaces = {};  // with a point
-    std::vector<std::string> revocations = {};           // with a point
+    kv::ClusterTraits traits = {};                       // with a point
   };
 
   // `chain` has only a head if it is new.

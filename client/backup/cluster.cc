@@ -44,6 +44,13 @@ absl::StatusOr<kv::BackupAnswer> AnswerOf(const kv::Result& result) {
   return *std::move(answer);
 }
 
+absl::StatusOr<kv::ClusterTraits> TraitsOf(
+    const absl::StatusOr<kv::BackupAnswer>& answer) {
+  if (absl::IsInvalidArgument(answer.status())) return kv::ClusterTraits();
+  if (!answer.ok()) return answer.status();
+  return answer->traits;
+}
+
 absl::Status Stopped() { return absl::CancelledError("interrupted"); }
 
 absl::Status Annotate(absl::string_view context, const absl::Status& status) {

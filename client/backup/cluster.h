@@ -40,6 +40,9 @@ class Call {
 // UNAVAILABLE for every failure that may pass.
 absl::Status StatusOf(const kv::Result& result);
 absl::StatusOr<kv::BackupAnswer> AnswerOf(const kv::Result& result);
+// From the answer to kv::AskTraits.
+absl::StatusOr<kv::ClusterTraits> TraitsOf(
+    const absl::StatusOr<kv::BackupAnswer>& answer);
 absl::Status Stopped();
 // The same code, with `context` in front of the message.
 absl::Status Annotate(absl::string_view context, const absl::Status& status);

@@ -77,11 +77,9 @@ absl::Status CutMaker::UpdateLists() {
   absl::StatusOr<kv::BackupAnswer> listed = ask(kv::ListNamespaces());
   if (!listed.ok()) return listed.status();
   namespaces_ = std::move(listed->namespaces);
-  listed = ask(kv::ListRevocations());
-  // A cluster stores none below feature level 15.
-  if (absl::IsInvalidArgument(listed.status())) listed = kv::BackupAnswer();
-  if (!listed.ok()) return listed.status();
-  revocations_ = std::move(listed->revocations);
+  absl::StatusOr<kv::ClusterTraits> traits = TraitsOf(ask(kv::AskTraits()));
+  if (!traits.ok()) return traits.status();
+  traits_ = *std::move(traits);
   lists_epoch_ = facts_.map_epoch;
   return absl::OkStatus();
 }

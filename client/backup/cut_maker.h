@@ -32,7 +32,7 @@ class CutMaker {
   const kv::ClusterFacts& facts() const { return facts_; }
   // Those within the prefix.
   std::vector<kv::NamespaceSettings> namespaces(absl::string_view prefix) const;
-  const std::vector<std::string>& revocations() const { return revocations_; }
+  const kv::ClusterTraits& traits() const { return traits_; }
   // Fetches these three without a cut, in one attempt.
   absl::Status Describe(bool for_point = false);
 
@@ -45,7 +45,7 @@ class CutMaker {
   Cluster& cluster_;
   kv::ClusterFacts facts_;
   std::vector<kv::NamespaceSettings> namespaces_;
-  std::vector<std::string> revocations_;
+  kv::ClusterTraits traits_;
   uint64_t lists_epoch_ = 0;  // both are of this map, or of a later one
   uint64_t next_attempt_ = 0;
 };

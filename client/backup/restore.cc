@@ -12,6 +12,7 @@
 #include "client/backup/restore_writer.h"
 #include "kv/base/plural.h"
 #include "kv/request/hash_value.h"
+#include "kv/request/redis_key_names.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 
@@ -57,6 +58,8 @@ class RestoreRun {
     if (!target_.is_standby() && survey->keys + survey->expired == 0) {
       status = CheckUnmatchedPrefix();
     }
+    if (status.ok() && (target_.is_standby() || survey->has_database_keys))
+      status = CheckRedisPrefix();
     if (!status.ok()) return status;
     expected_ = survey->persistent;
     result_.keys = survey->keys;
@@ -73,6 +76,7 @@ class RestoreRun {
 
   absl::Status Run() {
     absl::Status status = Begin(/*restarts=*/false);
+    if (status.ok() && adopts_redis_prefix_) status = AdoptRedisPrefix();
     if (status.ok()) status = Fill(/*deletes=*/options_.replace);
     // A write that was waiting when the keys were closed may have slipped in.
     if (mismatch_) {
@@ -148,6 +152,39 @@ class RestoreRun {
     }
     cluster_.environment().OnWarning(what);
     return absl::OkStatus();
+  }
+
+  // Every key keeps its stored name, and must stay in its Redis database.
+  absl::Status CheckRedisPrefix() {
+    const auto own = TraitsOf(cluster_.Ask(kMetadataGroup, kv::AskTraits()));
+    if (!own.ok()) return own.status();
+    adopts_redis_prefix_ =
+        own->redis_prefix != source_.chain().traits.redis_prefix;
+    const kv::Restore& restore = target_.restore();
+    if (!adopts_redis_prefix_ ||
+        (restore.prefix.empty() && restore.slots.empty())) {
+      return absl::OkStatus();
+    }
+    const kv::Restore databases{
+        .prefix = std::string(redis::StemOf(own->redis_prefix))};
+    const auto key =
+        RestoreTarget(&cluster_, target_.facts(), databases).FindKey();
+    if (!key.ok() || !key->has_value()) return key.status();
+    return absl::FailedPreconditionError(
+        "the backup stores Redis's databases 1 to 15 under another prefix than "
+        "this cluster, which has such keys too; restore into a new cluster, or "
+        "rename the keys with --prefix P --as Q");
+  }
+
+  absl::Status AdoptRedisPrefix() {
+    const absl::StatusOr<kv::BackupAnswer> answer =
+        cluster_.Ask(kMetadataGroup,
+                     kv::AdoptRedisPrefix{source_.chain().traits.redis_prefix});
+    if (answer.ok() && answer->rejection.empty()) return absl::OkStatus();
+    return Annotate("the cluster cannot take the backup's Redis prefix",
+                    answer.ok()
+                        ? absl::FailedPreconditionError(answer->rejection)
+                        : answer.status());
   }
 
   absl::Status CheckNamespaces() {
@@ -248,6 +285,7 @@ class RestoreRun {
   RestoreResult result_;
   kv::KeySum expected_;
   std::vector<kv::NamespaceSettings> namespaces_;  // to create
+  bool adopts_redis_prefix_ = false;
   bool mismatch_ = false;
   bool opened_ = false;
 };
@@ -272,9 +310,9 @@ absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain) {
 }
 
 absl::Status RestoreRevocations(Cluster* cluster, const Chain& chain) {
-  if (chain.revocations.empty()) return absl::OkStatus();
-  const absl::StatusOr<kv::BackupAnswer> answer =
-      cluster->Ask(kMetadataGroup, kv::RestoreRevocations{chain.revocations});
+  if (chain.traits.revocations.empty()) return absl::OkStatus();
+  const absl::StatusOr<kv::BackupAnswer> answer = cluster->Ask(
+      kMetadataGroup, kv::RestoreRevocations{chain.traits.revocations});
   if (!answer.ok() && !absl::IsInvalidArgument(answer.status()))
     return answer.status();
   if (!answer.ok() || !answer->rejection.empty()) {

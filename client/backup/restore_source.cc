@@ -317,6 +317,11 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         const uint64_t bytes = key.key.size() + key.value.size();
         if (!kv::IsPageKey(key.key)) ++survey.keys;
         survey.bytes += bytes;
+        if (description_.prefix == source_prefix_ &&
+            (redis::IsReserved(kv::RedisPrefix::kShort, key.key) ||
+             redis::IsReserved(kv::RedisPrefix::kLong, key.key))) {
+          survey.has_database_keys = true;
+        }
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
         of_target.Add(key.key, key);
         const size_t old_size = kv::OwnerOfKey(key.key).size() -

@@ -36,6 +36,9 @@ struct SourceSurvey {
   uint64_t bytes = 0;
   uint64_t expired = 0;
   kv::KeySum persistent;  // what the target must come to
+  // Keys that keep their names, and whose Redis database depends on the
+  // cluster's kv::RedisPrefix.
+  bool has_database_keys = false;
 };
 
 // What one step of a standby writes.

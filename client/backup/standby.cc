@@ -195,10 +195,10 @@ class StandbyRun {
   // The step's id keeps a late copy of the request from any later state.
   absl::Status CopyAccess(const Chain& chain) {
     culprit_ = kv::kDelayOfGroups;
-    if (revocations_ != chain.revocations) {
+    if (revocations_ != chain.traits.revocations) {
       absl::Status status = RestoreRevocations(&cluster_, chain);
       if (!status.ok()) return status;
-      revocations_ = chain.revocations;
+      revocations_ = chain.traits.revocations;
     }
     if (facts_.tokens == chain.tokens) return absl::OkStatus();
     const absl::StatusOr<kv::BackupAnswer> answer = cluster_.Ask(
@@ -325,8 +325,12 @@ class StandbyRun {
     culprit_ = kv::kDelayOfGroups;
     const auto listed = cluster_.Ask(kMetadataGroup, kv::ListNamespaces());
     if (!listed.ok()) return listed.status();
+    const auto traits = TraitsOf(cluster_.Ask(kMetadataGroup, kv::AskTraits()));
+    if (!traits.ok()) return traits.status();
     culprit_ = kv::kDelayOfStorage;
-    Chain settings{.tokens = facts_.tokens, .namespaces = listed->namespaces};
+    Chain settings{.tokens = facts_.tokens,
+                   .namespaces = listed->namespaces,
+                   .traits = *traits};
     std::erase_if(settings.namespaces,
                   [this](const kv::NamespaceSettings& one) {
                     return !one.prefix.starts_with(running_->prefix);
@@ -538,7 +542,7 @@ class StandbyRun {
       if (cuts.Describe().ok() &&
           !IsBehindInAnySlot(*chain.newest_point, *end) &&
           chain.tokens == cuts.facts().tokens &&
-          chain.revocations == cuts.revocations() &&
+          chain.traits == cuts.traits() &&
           chain.namespaces == cuts.namespaces(chain.head.prefix)) {
         return planner_.newest().number;
       }

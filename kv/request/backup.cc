@@ -156,13 +156,13 @@ std::string EncodeBackupAnswer(const BackupAnswer& answer) {
   if (answer.facts && answer.facts->restore.standby != Standby()) {
     AppendFields(answer.facts->restore.standby, &bytes);
   }
-  // The lists end with the only one that is not empty.
-  const bool has_revocations = !answer.revocations.empty();
-  const bool has_cuts = has_revocations || !answer.cuts.empty();
+  // These end with the only one that is not empty.
+  const bool has_traits = answer.traits != ClusterTraits();
+  const bool has_cuts = has_traits || !answer.cuts.empty();
   if (has_cuts || !answer.namespaces.empty())
     AppendFields(answer.namespaces, &bytes);
   if (has_cuts) AppendFields(answer.cuts, &bytes);
-  if (has_revocations) AppendFields(answer.revocations, &bytes);
+  if (has_traits) AppendFields(answer.traits, &bytes);
   return bytes;
 }
 
@@ -175,12 +175,12 @@ std::optional<BackupAnswer> DecodeBackupAnswer(absl::string_view bytes) {
     return std::nullopt;
   }
   bool valid = true;
-  const auto has_items = [&](auto* list) {
-    valid = valid && ReadFields(&in, list);
-    return !list->empty();
+  const auto is_filled = [&]<typename Part>(Part* part) {
+    valid = valid && ReadFields(&in, part);
+    return *part != Part();
   };
-  if (!in.done() && !has_items(&answer.namespaces) &&
-      !has_items(&answer.cuts) && !has_items(&answer.revocations)) {
+  if (!in.done() && !is_filled(&answer.namespaces) &&
+      !is_filled(&answer.cuts) && !is_filled(&answer.traits)) {
     return std::nullopt;
   }
   if (!valid || !in.done()) return std::nullopt;

@@ -141,8 +141,20 @@ struct CopyTokens {
   }
 };
 
-// For group 0. Answers with the ids of the revoked certificates.
-struct ListRevocations {
+// What a restore point holds of the metadata, beside tokens and namespaces. A
+// cluster below feature level 15 has the defaults.
+struct ClusterTraits {
+  std::vector<std::string> revocations;  // ids of certificates, sorted
+  RedisPrefix redis_prefix = RedisPrefix::kShort;
+
+  static auto Fields(auto& self) {
+    return std::tie(self.revocations, self.redis_prefix);
+  }
+  bool operator==(const ClusterTraits&) const = default;
+};
+
+// For group 0. Answers with its ClusterTraits.
+struct AskTraits {
   static auto Fields(auto& /*self*/) { return std::tie(); }
 };
 
@@ -190,8 +202,8 @@ struct RestoredFrom {
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
                  ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
-                 RestoredFrom, MakeCut, ChangeStandby, CopyTokens,
-                 ListRevocations, RestoreRevocations, AdoptRedisPrefix>;
+                 RestoredFrom, MakeCut, ChangeStandby, CopyTokens, AskTraits,
+                 RestoreRevocations, AdoptRedisPrefix>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);
@@ -292,11 +304,11 @@ struct BackupAnswer {
   // Of AskChecksums: the replicas that have responded and know the entry.
   std::vector<ReplicaChecksum> checksums;
   uint32_t voters = 0;
-  // Of ListNamespaces, MakeCut and ListRevocations. They follow the fields, so
+  // Of ListNamespaces, MakeCut and AskTraits. They follow the fields, so
   // that older programs can read all other answers.
   std::vector<NamespaceSettings> namespaces = {};
   GroupCuts cuts = {};
-  std::vector<std::string> revocations = {};
+  ClusterTraits traits = {};
 
   static auto Fields(auto& self) {
     return std::tie(self.rejection, self.retry_after_ms, self.generation,

@@ -34,7 +34,8 @@ uint32_t LowestLevelOf(const ClusterMap& map, const DirectoryChange& change) {
           change)) {
     return 8;
   }
-  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations, SetMachine, SetRedisPrefix, SetStandbyTokens>(change)) {
+  if (IsOneOf<SetRespPort, SetKeptSpares, AddRevocations, SetMachine,
+              SetRedisPrefix, SetStandbyTokens>(change)) {
     return 15;
   }
   return IsOneOf<ChangeStandby, SpreadOverHosts>(change) ? 14 : 0;

@@ -23,9 +23,9 @@ namespace kv739::backup {
 // A file has the first format that can hold it, so that older programs read
 // what they can.
 inline constexpr uint8_t kFirstFileFormat = 1;
-inline constexpr uint8_t kNamespaceFileFormat = 2;   // only manifests
-inline constexpr uint8_t kRevocationFileFormat = 3;  // only manifests
-inline constexpr uint8_t kNewestFileFormat = kRevocationFileFormat;
+inline constexpr uint8_t kNamespaceFileFormat = 2;  // only manifests
+inline constexpr uint8_t kTraitsFileFormat = 3;     // only manifests
+inline constexpr uint8_t kNewestFileFormat = kTraitsFileFormat;
 // Before compression. Only a block with one large record exceeds the first.
 inline constexpr size_t kBlockBytes = 256 << 10;
 inline constexpr size_t kMaxBlockBytes = 1 << 20;

@@ -111,9 +111,8 @@ struct Manifest {
   // Those within the chain's prefix, if they differ from the last ones in the
   // chain. Format 2 stores them after the fields of format 1.
   std::optional<std::vector<kv::NamespaceSettings>> namespaces = {};
-  // The ids of revoked certificates, if they differ from the last ones in the
-  // chain. Format 3 stores both optionals after the fields of format 1.
-  std::optional<std::vector<std::string>> revocations = {};
+  // Likewise. Format 3 stores both optionals after the fields of format 1.
+  std::optional<kv::ClusterTraits> traits = {};
 
   static auto Fields(auto& self) {
     return std::tie(self.name, self.head, self.previous, self.base, self.events,

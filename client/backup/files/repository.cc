@@ -83,9 +83,9 @@ std::optional<StoredManifest> ParseManifest(absl::string_view content,
   if (!kv::ReadFields(&in, &stored) ||
       (format == kNamespaceFileFormat &&
        !kv::ReadFields(&in, &stored.manifest.namespaces.emplace())) ||
-      (format == kRevocationFileFormat &&
+      (format == kTraitsFileFormat &&
        (!kv::ReadFields(&in, &stored.manifest.namespaces) ||
-        !kv::ReadFields(&in, &stored.manifest.revocations))) ||
+        !kv::ReadFields(&in, &stored.manifest.traits))) ||
       !in.done()) {
     return std::nullopt;
   }
@@ -137,7 +137,7 @@ void Chain::Add(const Manifest& manifest, FileRef file) {
   if (manifest.notice) notices.push_back(*manifest.notice);
   if (manifest.tokens) tokens = *manifest.tokens;
   if (manifest.namespaces) namespaces = *manifest.namespaces;
-  if (manifest.revocations) revocations = *manifest.revocations;
+  if (manifest.traits) traits = *manifest.traits;
   position = manifest.position;
   if (manifest.point) {
     newest_point = manifest.point;
@@ -216,10 +216,10 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
   }
   std::string content = kv::EncodeFields(stored);
   uint8_t format = kFirstFileFormat;
-  if (manifest.revocations) {
-    format = kRevocationFileFormat;
+  if (manifest.traits) {
+    format = kTraitsFileFormat;
     kv::AppendFields(manifest.namespaces, &content);
-    kv::AppendFields(manifest.revocations, &content);
+    kv::AppendFields(manifest.traits, &content);
   } else if (manifest.namespaces) {
     format = kNamespaceFileFormat;
     kv::AppendFields(*manifest.namespaces, &content);
@@ -303,7 +303,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last,
   bool has_counted = false;
   bool has_tokens = false;
   bool has_namespaces = false;
-  bool has_revocations = false;
+  bool has_traits = false;
   // Cuts are large, and a chain has thousands.
   const auto keep_only_newest = [](auto& field, bool& seen) {
     if (seen) field.reset();
@@ -318,7 +318,7 @@ absl::StatusOr<Chain> Repository::LoadChain(const FileName& last,
     keep_only_newest(stored.manifest.counted, has_counted);
     keep_only_newest(stored.manifest.tokens, has_tokens);
     keep_only_newest(stored.manifest.namespaces, has_namespaces);
-    keep_only_newest(stored.manifest.revocations, has_revocations);
+    keep_only_newest(stored.manifest.traits, has_traits);
     if (!newest_first.empty()) stored.manifest.position = ChainPosition();
     newest_first.push_back(std::move(stored));
     return true;

@@ -95,7 +95,7 @@ struct Chain {
   std::optional<CountedCut> newest_counted;
   bool mismatch = false;  // the files did not come to it; set by LoadChain()
   std::vector<kv::NamespaceSettings> namespaces = {};
-  std::vector<std::string> revocations = {};
+  kv::ClusterTraits traits = {};
 
   // Takes in the next manifest, which was stored as `file`.
   void Add(const Manifest& manifest, FileRef file);

@@ -313,12 +313,12 @@ class BackupTask final : public ReplicaTask {
     Change(std::move(request), change);
   }
 
-  void Serve(Operation request, const kv::ListRevocations& /*list*/) {
+  void Serve(Operation request, const kv::AskTraits& /*ask*/) {
     if (!HasLevel15(request)) return;
     auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
-      ReplyToBackup(
-          context_, asked,
-          {.revocations = context_.machine().directory()->revocations});
+      const auto map = context_.machine().directory();
+      ReplyToBackup(context_, asked,
+                    {.traits = {map->revocations, map->redis_prefix}});
     };
     context_.ConfirmLeadership(Continue(std::move(request), then));
   }
@@ -353,7 +353,7 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::AdoptRedisPrefix& adopt) {
-    if (!HasDirectory(request)) return;
+    if (!HasLevel15(request)) return;
     Change(std::move(request), kv::SetRedisPrefix{adopt.prefix});
   }
 

@@ -298,7 +298,7 @@ void BackupChecks::CheckPoint(const backup::FileName& manifest,
   if (!world_->profile().has(Fault::kStandby)) return;
   point.removed = RemovedKeys(chain);
   point.tokens = chain.tokens;
-  point.revocations = chain.revocations;
+  point.revocations = chain.traits.revocations;
   all_points_[manifest.ToString()] = point;
 }
 

@@ -427,7 +427,7 @@ TEST_F(BackupHostTest, ARestoreKeepsCertificatesRevoked) {
   ASSERT_TRUE(Create(lost).ok());
   BackupSite restored(2, 1);
   ASSERT_TRUE(Restore(restored).ok());
-  EXPECT_EQ(restored.Ask(0, kv::ListRevocations()).revocations, ids);
+  EXPECT_EQ(restored.Ask(0, kv::AskTraits()).traits.revocations, ids);
 }
 
 class StandbyHostTest : public BackupHostTest {
