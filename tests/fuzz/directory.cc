@@ -183,6 +183,9 @@ void Change(Input* in) {
         } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 160) {
           change = kv::AddRevocations{
               {std::string(15 + in->Below(2), static_cast<char>(in->Byte()))}};
+        } else if (std::get<kv::SetLeaderZone>(change).zone.size() > 150) {
+          change =
+              kv::SetRedisPrefix{static_cast<kv::RedisPrefix>(in->Below(2))};
         }
         break;
       case 15:

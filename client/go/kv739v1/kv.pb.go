@@ -319,7 +319,7 @@ type RangeCost_Method int32
 const (
 	RangeCost_METHOD_UNSPECIFIED RangeCost_Method = 0
 	RangeCost_TAG                RangeCost_Method = 1 // in the one slot of a hash tag
-	RangeCost_INDEX              RangeCost_Method = 2 // in the index of a sorted namespace
+	RangeCost_INDEX              RangeCost_Method = 2 // in the key index
 	RangeCost_INDEX_INCOMPLETE   RangeCost_Method = 3 // in all slots, because that index is being built
 	RangeCost_ALL_SLOTS          RangeCost_Method = 4
 )

@@ -25,6 +25,7 @@
 #include "kv/directory/directory.h"
 #include "kv/format/records.h"
 #include "kv/request/backup_status.h"
+#include "kv/request/redis_key_names.h"
 #include "kv/request/transaction.h"
 #include "server/replica/backup/checksum_message.h"
 #include "server/replica/backup/pause_budget.h"
@@ -117,6 +118,13 @@ class BackupSite : public backup::Environment {
         Do(kv::BackupRequestFor(raft::GroupId(group), request));
     EXPECT_TRUE(result.ok()) << result.message;
     return kv::DecodeBackupAnswer(result.value).value_or(kv::BackupAnswer());
+  }
+
+  void SetRedisPrefix(kv::RedisPrefix prefix) {
+    Ask(0, kv::AdoptRedisPrefix{prefix});
+  }
+  kv::RedisPrefix redis_prefix() {
+    return Ask(0, kv::AskTraits()).traits.redis_prefix;
   }
 
   kv::Result Put(std::string key, std::string value, kv::Millis ttl = 0) {
@@ -430,6 +438,26 @@ TEST_F(BackupHostTest, ARestoreKeepsCertificatesRevoked) {
   EXPECT_EQ(restored.Ask(0, kv::AskTraits()).traits.revocations, ids);
 }
 
+TEST_F(BackupHostTest, ARestoreKeepsKeysInTheirRedisDatabases) {
+  const std::string of_database = "\xff\x03k";
+  BackupSite old(1, 1);
+  old.SetRedisPrefix(kv::RedisPrefix::kShort);
+  old.Fill("plain", 1);
+  old.Fill(of_database, 1);
+  ASSERT_TRUE(Create(old).ok());
+
+  BackupSite target(2, 1);
+  target.SetRedisPrefix(kv::RedisPrefix::kLong);
+  ASSERT_TRUE(Restore(target, {.prefix = "plain"}).ok());
+  EXPECT_EQ(target.redis_prefix(), kv::RedisPrefix::kLong);
+  target.Fill(redis::StoredKey({.number = 1}, "own"), 1);
+  EXPECT_THAT(Restore(target, {.prefix = of_database}).status().message(),
+              HasSubstr("another prefix"));
+  ASSERT_TRUE(Restore(target, {.replace = true}).ok());
+  EXPECT_EQ(target.redis_prefix(), kv::RedisPrefix::kShort);
+  EXPECT_EQ(target.All(), old.All());
+}
+
 class StandbyHostTest : public BackupHostTest {
  protected:
   StandbyHostTest() { options_.keep_feed = true; }
@@ -496,6 +524,19 @@ TEST_F(StandbyHostTest, FollowsAndOpensTheNewestIntactPoint) {
   ASSERT_TRUE(Promote(/*force=*/true).ok());
   EXPECT_THAT(standby_.lines.back(), HasSubstr("passed over"));
   EXPECT_EQ(standby_.Get("k").value, "third");
+}
+
+TEST_F(StandbyHostTest, HasTheRedisPrefixOfItsPoint) {
+  for (const auto prefix : {kv::RedisPrefix::kLong, kv::RedisPrefix::kShort,
+                            kv::RedisPrefix::kLong}) {
+    primary_.SetRedisPrefix(prefix);
+    SavePoint("v");
+    ASSERT_TRUE(Step(Job(standby_)).ok());
+    EXPECT_EQ(standby_.redis_prefix(), prefix);
+  }
+  SavePoint("last");
+  ASSERT_TRUE(Promote(/*force=*/false).ok());
+  EXPECT_EQ(standby_.redis_prefix(), kv::RedisPrefix::kLong);
 }
 
 TEST_F(StandbyHostTest, APromotionWaitsForALateFile) {
