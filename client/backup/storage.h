@@ -21,8 +21,8 @@ namespace kv739::backup {
 
 inline constexpr uint64_t kMaxFileBytes = 64 << 20;
 inline constexpr size_t kMaxBatchFiles = 64;  // of GetMany() and DeleteMany()
-inline constexpr size_t kFirstFiles =
-    100;  // they include a chain's first manifest
+// A chain's first manifest is among this number of its first files.
+inline constexpr size_t kFirstFiles = 100;
 
 struct StoredFile {
   std::string name;
