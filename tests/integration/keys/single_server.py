@@ -124,12 +124,17 @@ class Alone(Case):
         self.expect("kv739 get a", "1")
 
     def test_its_data_starts_no_other_cluster(self) -> None:
-        self.start_single().stop()
+        server = self.start_single()
+        self.expect("kv739 put a 1")
+        server.stop()
         (self.home / "three").write_text("localhost:50051,localhost:50052,localhost:50053")
         (self.home / "one").write_text("localhost:50051")
         line = "kv739d --listen localhost:50051 --new-cluster"
         self.expect(f"{line} --cluster three --data kv739-data", "start it with --single", 3)
-        self.expect(f"{line} --cluster one --data kv739-data", "start it with --single", 3)
+        # A file that lists only this server describes the same cluster.
+        server = self.start(f"{line} --cluster one --data kv739-data").says("console: ")
+        self.expect("kv739 --timeout 30000 get a", "1")
+        server.stop()
         self.expect(f"{line} --cluster one --data empty", "kv739d --single", 2)
         self.expect("kv739d -c one", "kv739d --single", 2)
 
