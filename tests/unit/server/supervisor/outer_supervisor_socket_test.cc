@@ -162,7 +162,7 @@ TEST_F(SupervisorSocketTest, LeavesOnlyCrashesToAServiceManager) {
   ASSERT_TRUE(Ask(kOne, false).ok());
   // Now no server waits for a start, so a crash of the last one ends it.
   stop(kOne, SupervisorRequest::Verb::kStatus);
-  EXPECT_EQ(Wait(), 1) << said_;
+  EXPECT_EQ(Wait(), 128 + SIGKILL) << said_;
 }
 
 TEST_F(SupervisorSocketTest, StartsNewServersOnEmptyDirectoriesAlone) {
