@@ -208,14 +208,19 @@ int RunBatch(kv739_client* handle, Items items, bool complete, size_t count,
     kv::BatchRun order = PlanBatch(count, items);
     const Instant deadline = client->DeadlineIn(timeout_ms);
     while (!order.done()) {
+      std::vector<size_t> next;
+      while (const std::optional<size_t> i = order.Next()) next.push_back(*i);
+      // One allocation costs much less than one for each item.
+      const auto block =
+          std::make_shared_for_overwrite<std::optional<AwaitedItem>[]>(
+              next.size());
       Wave wave;
-      while (const std::optional<size_t> i = order.Next()) {
+      for (ptrdiff_t n = 0; const size_t i : next) {
         kv::Request request;
-        std::string invalid = MakeItem(items(*i), &request);
-        auto item =
-            std::make_shared<AwaitedItem>(std::move(request), ended, *i);
-        item->deadline = deadline;
-        wave.Add(std::move(item), std::move(invalid), order.Skipped(*i));
+        std::string invalid = MakeItem(items(i), &request);
+        AwaitedItem& item = block[n++].emplace(std::move(request), ended, i);
+        item.deadline = deadline;
+        wave.Add({block, &item}, std::move(invalid), order.Skipped(i));
       }
       for (const auto& item : std::move(wave).Submit(client.get())) {
         item->Finished();

@@ -27,23 +27,31 @@ constexpr double kMoveSlack = 0.05;
 
 // CRC-16/XMODEM, by which Redis Cluster finds a slot. Boost has it too, in 140
 // MB of headers that nobody who builds a client needs otherwise.
-constexpr std::array<uint16_t, 256> kCrcOfByte = [] {
-  std::array<uint16_t, 256> table{};
-  for (uint32_t byte = 0; byte < table.size(); ++byte) {
+// Table n has the CRC of a byte and n zeros, so one step takes four bytes.
+constexpr std::array<std::array<uint16_t, 256>, 4> kCrcOfByte = [] {
+  std::array<std::array<uint16_t, 256>, 4> tables{};
+  for (uint32_t byte = 0; byte < 256; ++byte) {
     uint32_t crc = byte << 8;
-    for (int bit = 0; bit < 8; ++bit) {
-      crc = (crc << 1) ^ ((crc & 0x8000) != 0 ? 0x1021 : 0);
+    for (std::array<uint16_t, 256>& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) {
+        crc = (crc << 1) ^ ((crc & 0x8000) != 0 ? 0x1021 : 0);
+      }
+      table[byte] = static_cast<uint16_t>(crc);
     }
-    table[byte] = static_cast<uint16_t>(crc);
   }
-  return table;
+  return tables;
 }();
 
 uint16_t Crc16(absl::string_view bytes) {
+  const auto byte = [&bytes](size_t n) -> uint8_t { return bytes[n]; };
   uint16_t crc = 0;
-  for (const char byte : bytes) {
-    const uint32_t next = (crc >> 8) ^ static_cast<uint8_t>(byte);
-    crc = static_cast<uint16_t>((crc << 8) ^ kCrcOfByte[next]);
+  for (; bytes.size() >= 4; bytes.remove_prefix(4)) {
+    crc = kCrcOfByte[3][(crc >> 8) ^ byte(0)] ^
+          kCrcOfByte[2][(crc & 0xff) ^ byte(1)] ^ kCrcOfByte[1][byte(2)] ^
+          kCrcOfByte[0][byte(3)];
+  }
+  for (; !bytes.empty(); bytes.remove_prefix(1)) {
+    crc = static_cast<uint16_t>(crc << 8) ^ kCrcOfByte[0][(crc >> 8) ^ byte(0)];
   }
   return crc;
 }
