@@ -28,7 +28,7 @@ redis::Job FuzzedJob(Input* in) {
        left > 0; --left) {
     arguments.emplace_back(kWords[in->Below(std::size(kWords))]);
   }
-  redis::Call call = command.CallWith(std::move(arguments), 0, in->Byte());
+  redis::Call call = command.CallWith(std::move(arguments), {}, in->Byte());
   if (in->Bool()) call.attempt = std::make_shared<redis::Attempt>();
   call.is_lone = in->Bool();
   return {.calls = {call}, .identity = std::make_shared<redis::Identity>()};

@@ -271,7 +271,7 @@ class QueueUsers : public Workload {
     worker->Send({{"INCR", counter_}},
                  std::bind_front(&QueueUsers::OnCount, this));
     redis::Call call = redis::FindCommand("EVAL")->CallWith(
-        {"EVAL", "", "1", ready_, counter_}, 0, random_.Next());
+        {"EVAL", "", "1", ready_, counter_}, {}, random_.Next());
     call.script =
         std::make_shared<const redis::Script>(redis::Script{"sha", "body"});
     worker->services.executor->Submit(

@@ -96,6 +96,17 @@ class BackupFiles : public testing::Test {
       : repository_(&storage_, std::move(key)) {}
   void TearDown() override { EXPECT_TRUE(scratch_.files.empty()); }
 
+  void LoadFixture(const std::string& name) {
+    const std::filesystem::path root =
+        test::SourcePath("tests/fixtures/" + name);
+    for (const auto& file :
+         std::filesystem::recursive_directory_iterator(root)) {
+      if (!file.is_regular_file()) continue;
+      std::ifstream in(file.path(), std::ios::binary);
+      storage_.files[file.path().lexically_relative(root)].assign(
+          std::istreambuf_iterator<char>(in), {});
+    }
+  }
   Catalog List() { return repository_.List().value(); }
   VerifyResult Verify(const VerifyOptions& options = {}) {
     return VerifyBackup(&repository_, &scratch_, options).value();
@@ -203,15 +214,8 @@ TEST_P(AnyBackupFiles, KeepAllBytesAndTheLargestSizes) {
 // These files were written by the first release with backups. If this test
 // fails, the reader is wrong.
 TEST_P(AnyBackupFiles, OfFormat1AreRead) {
-  const std::filesystem::path root =
-      std::filesystem::path(test::SourcePath("tests/fixtures")) /
-      "backup_format_1" / (GetParam() ? "encrypted" : "plain");
-  for (const auto& file : std::filesystem::recursive_directory_iterator(root)) {
-    if (!file.is_regular_file()) continue;
-    std::ifstream in(file.path(), std::ios::binary);
-    storage_.files[file.path().lexically_relative(root)].assign(
-        std::istreambuf_iterator<char>(in), {});
-  }
+  LoadFixture(GetParam() ? "backup_format_1/encrypted"
+                         : "backup_format_1/plain");
   EXPECT_EQ(Problems(), "");
   EXPECT_EQ(Verify().comparisons, 2);
   EXPECT_EQ(StateAt(Choose({.number = 2}).value()).value(),
@@ -235,6 +239,15 @@ TEST_P(AnyBackupFiles, OfFormat1AreRead) {
   EXPECT_EQ(chain.newest_number, 4);
   EXPECT_EQ(chain.newest_counted.value().cut.unix_ms, kNoon + 40'000);
   EXPECT_EQ(chain.notices.size(), 1);
+}
+
+TEST_F(BackupFiles, OfFormat3AreRead) {
+  LoadFixture("backup_format_3");
+  EXPECT_EQ(Problems(), "");
+  const FileName point = Choose({}).value();
+  EXPECT_EQ(StateAt(point).value().size(), 1);
+  EXPECT_EQ(repository_.LoadChain(point).value().traits,
+            kv::ClusterTraits{.redis_prefix = kv::RedisPrefix::kLong});
 }
 
 TEST_P(AnyBackupFiles, OnlyManifestsWithNamespacesHaveFormat2) {
