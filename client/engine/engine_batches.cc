@@ -43,15 +43,13 @@ struct Gathering {
 
 }  // namespace
 
-// A large value gains nothing, and would be copied more often. Before the first
-// map, the feature level is worth a guess: a server rejects what it lacks.
+// A large value gains nothing, and would be copied more often.
 bool Engine::MayGather(const Operation& operation) const {
   const kv::Request& request = operation.request;
   return request.HasKey() && !request.at_least &&
          request.extension == nullptr && !operation.IsCallersSession() &&
          request.value.size() < kv::kLargeValueBytes &&
-         (router_.epoch() == 0 ||
-          router_.map().feature_level >= kv::kBatchLevel);
+         router_.map().feature_level >= kv::kBatchLevel;
 }
 
 void Engine::SendGathered() {

@@ -35,7 +35,7 @@ kv::Result NamespaceFailure(const kv::ClusterMap& map,
 
 bool Engine::NeedsFirstMap(const kv::Request& request) const {
   return router_.epoch() == 0 && failed_first_maps_ <= kSilentServers &&
-         (request.at_least || read_token_.imported() ||
+         (request.at_least || request.of_batch || read_token_.imported() ||
           (request.stale && !options_.zone.empty()));
 }
 

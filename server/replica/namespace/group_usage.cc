@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <utility>
 
 #include "kv/request/request_keys.h"
@@ -123,25 +124,33 @@ std::optional<kv::Result> GroupUsage::Check(const Operation& write,
         kv::FindByPrefix(accounts_, kv::OwnerOfKey(step->key));
     return account != nullptr && account->HasQuota() ? account : nullptr;
   };
+  const auto growth_of = [](const kv::Step& step) {
+    return kv::Usage{kv::IsPageKey(step.key) ? 0u : 1u,
+                     kv::OwnerOfKey(step.key).size() + step.value.size()};
+  };
+  // A batch's steps count one after the other, as they would alone.
+  std::map<const UsageAccount*, UsageAccount> with_earlier_steps;
   bool any = false;
   std::optional<kv::Result> rejection;
   kv::ForEachKey(write, [&](absl::string_view, Role, const kv::Step* step) {
-    UsageAccount* const account = rejection ? nullptr : account_of(step);
+    UsageAccount* account = rejection ? nullptr : account_of(step);
     if (account == nullptr) return;
     any = demand_ = true;
+    if (write.IsBatch()) {
+      account =
+          &with_earlier_steps.try_emplace(account, *account).first->second;
+    }
     const uint64_t in_flight = context_.writes_in_flight();
     rejection = account->Check({groups_, others_current, moving_,
                                 writes_ - std::min(writes_, in_flight)});
+    if (write.IsBatch()) account->Admit(writes_ + 1, growth_of(*step));
   });
   if (rejection) return rejection;
   ++writes_;
   if (!any) return std::nullopt;
   kv::ForEachKey(write, [&](absl::string_view, Role, const kv::Step* step) {
-    if (UsageAccount* account = account_of(step)) {
-      account->Admit(writes_,
-                     {kv::IsPageKey(step->key) ? 0u : 1u,
-                      kv::OwnerOfKey(step->key).size() + step->value.size()});
-    }
+    if (UsageAccount* account = account_of(step))
+      account->Admit(writes_, growth_of(*step));
   });
   return std::nullopt;
 }

@@ -39,7 +39,6 @@ class ClientCase(fixture.Case):
         self.op = self.kv739.Operation
         self.client = self.enterContext(
             self.kv739.connect(self.cluster.config, timeout=60, connect_timeout=60))
-        next(self.client.keys("none/"), None)  # the client now has the cluster map
 
     def served(self) -> Counter[str]:
         """The successful requests of all servers, by their label `op`."""
@@ -69,7 +68,8 @@ class Batches(ClientCase):
     def test_each_operation_keeps_its_result(self) -> None:
         self.start()
         for check in (self.check_requests, self.check_results, self.check_large_values,
-                      self.check_full_namespace, self.check_import_and_http, self.check_cold_keys):
+                      self.check_full_namespace, self.check_quota, self.check_import_and_http,
+                      self.check_cold_keys):
             with self.subTest(check.__name__):
                 check()
 
@@ -129,6 +129,12 @@ class Batches(ClientCase):
             return all(isinstance(one, Exception) for one in outcomes[:10])
 
         wait_for("a full namespace", rejects)
+
+    def check_quota(self) -> None:
+        self.cluster.kv739("namespace", "add", "small", "--prefix", "small/", "--max-keys", "100",
+                           "--wait")
+        self.outcomes([self.op.set(f"small/{n}", "v") for n in range(1000)])
+        self.assertIn(len(list(self.client.keys("small/"))), range(100, 120))
 
     def check_import_and_http(self) -> None:
         lines = self.home / "keys.jsonl"
