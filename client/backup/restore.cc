@@ -58,8 +58,7 @@ class RestoreRun {
     if (!target_.is_standby() && survey->keys + survey->expired == 0) {
       status = CheckUnmatchedPrefix();
     }
-    if (status.ok() && (target_.is_standby() || survey->has_database_keys))
-      status = CheckRedisPrefix();
+    if (status.ok()) status = CheckRedisPrefix(*survey);
     if (!status.ok()) return status;
     expected_ = survey->persistent;
     result_.keys = survey->keys;
@@ -76,7 +75,7 @@ class RestoreRun {
 
   absl::Status Run() {
     absl::Status status = Begin(/*restarts=*/false);
-    if (status.ok() && adopts_redis_prefix_) status = AdoptRedisPrefix();
+    if (status.ok() && redis_prefix_) status = AdoptRedisPrefix(*redis_prefix_);
     if (status.ok()) status = Fill(/*deletes=*/options_.replace);
     // A write that was waiting when the keys were closed may have slipped in.
     if (mismatch_) {
@@ -155,31 +154,46 @@ class RestoreRun {
   }
 
   // Every key keeps its stored name, and must stay in its Redis database.
-  absl::Status CheckRedisPrefix() {
+  absl::Status CheckRedisPrefix(const SourceSurvey& survey) {
+    if (!survey.has_short_redis_keys && !survey.has_long_redis_keys)
+      return absl::OkStatus();
+    // A backup program of 0.6.0 saves no traits.
+    const kv::RedisPrefix needed = survey.has_long_redis_keys
+                                       ? kv::RedisPrefix::kLong
+                                       : source_.chain().traits.redis_prefix;
     const auto own = TraitsOf(cluster_.Ask(kMetadataGroup, kv::AskTraits()));
-    if (!own.ok()) return own.status();
-    adopts_redis_prefix_ =
-        own->redis_prefix != source_.chain().traits.redis_prefix;
+    if (!own.ok() || own->redis_prefix == needed) return own.status();
+    redis_prefix_ = needed;
     const kv::Restore& restore = target_.restore();
-    if (!adopts_redis_prefix_ ||
+    if (target_.is_standby() || result_.resumed ||
         (restore.prefix.empty() && restore.slots.empty())) {
       return absl::OkStatus();
     }
-    const kv::Restore databases{
-        .prefix = std::string(redis::StemOf(own->redis_prefix))};
-    const auto key =
-        RestoreTarget(&cluster_, target_.facts(), databases).FindKey();
-    if (!key.ok() || !key->has_value()) return key.status();
+    const absl::StatusOr<bool> changes_others = target_.HasKey(
+        redis::StemOf(kv::RedisPrefix::kShort), [](absl::string_view key) {
+          return redis::IsReserved(kv::RedisPrefix::kShort, key);
+        });
+    if (!changes_others.ok() || !*changes_others)
+      return changes_others.status();
     return absl::FailedPreconditionError(
-        "the backup stores Redis's databases 1 to 15 under another prefix than "
-        "this cluster, which has such keys too; restore into a new cluster, or "
-        "rename the keys with --prefix P --as Q");
+        "the backup stores Redis's databases 1 to 15 under another prefix, "
+        "which would move keys of this cluster to other databases; restore "
+        "into a new cluster, or rename the keys with --prefix P --as Q");
   }
 
-  absl::Status AdoptRedisPrefix() {
+  absl::Status AdoptRedisPrefix(kv::RedisPrefix prefix) {
+    // Without traits, the keys of earlier steps may know better than these.
+    if (source_.only_changes() && prefix == kv::RedisPrefix::kShort) {
+      const absl::StatusOr<bool> stays = target_.HasKey(
+          redis::StemOf(kv::RedisPrefix::kLong), [](absl::string_view key) {
+            return redis::ReservedNumber(kv::RedisPrefix::kLong, key) != 0;
+          });
+      if (!stays.ok() || *stays) return stays.status();
+    }
+    cluster_.environment().OnNote(
+        "this cluster takes the backup's prefix for Redis's databases");
     const absl::StatusOr<kv::BackupAnswer> answer =
-        cluster_.Ask(kMetadataGroup,
-                     kv::AdoptRedisPrefix{source_.chain().traits.redis_prefix});
+        cluster_.Ask(kMetadataGroup, kv::AdoptRedisPrefix{prefix});
     if (answer.ok() && answer->rejection.empty()) return absl::OkStatus();
     return Annotate("the cluster cannot take the backup's Redis prefix",
                     answer.ok()
@@ -285,7 +299,7 @@ class RestoreRun {
   RestoreResult result_;
   kv::KeySum expected_;
   std::vector<kv::NamespaceSettings> namespaces_;  // to create
-  bool adopts_redis_prefix_ = false;
+  std::optional<kv::RedisPrefix> redis_prefix_;    // to adopt
   bool mismatch_ = false;
   bool opened_ = false;
 };

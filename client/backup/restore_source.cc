@@ -317,10 +317,11 @@ absl::StatusOr<SourceSurvey> RestoreSource::Survey(
         const uint64_t bytes = key.key.size() + key.value.size();
         if (!kv::IsPageKey(key.key)) ++survey.keys;
         survey.bytes += bytes;
-        if (description_.prefix == source_prefix_ &&
-            (redis::IsReserved(kv::RedisPrefix::kShort, key.key) ||
-             redis::IsReserved(kv::RedisPrefix::kLong, key.key))) {
-          survey.has_database_keys = true;
+        if (description_.prefix == source_prefix_ && !kv::IsPageKey(key.key) &&
+            redis::IsReserved(kv::RedisPrefix::kShort, key.key)) {
+          (redis::IsReserved(kv::RedisPrefix::kLong, key.key)
+               ? survey.has_long_redis_keys
+               : survey.has_short_redis_keys) = true;
         }
         slot_bytes[key.slot] += bytes + kStoredKeyOverhead;
         of_target.Add(key.key, key);

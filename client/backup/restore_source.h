@@ -36,9 +36,10 @@ struct SourceSurvey {
   uint64_t bytes = 0;
   uint64_t expired = 0;
   kv::KeySum persistent;  // what the target must come to
-  // Keys that keep their names, and whose Redis database depends on the
-  // cluster's kv::RedisPrefix.
-  bool has_database_keys = false;
+  // Some keys keep their names, and begin with these prefixes of Redis. Those
+  // with the long one do not count for the short one.
+  bool has_short_redis_keys = false;
+  bool has_long_redis_keys = false;
 };
 
 // What one step of a standby writes.

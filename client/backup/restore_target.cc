@@ -78,6 +78,24 @@ absl::StatusOr<std::optional<std::string>> RestoreTarget::FindKey() {
   return key;
 }
 
+absl::StatusOr<bool> RestoreTarget::HasKey(
+    absl::string_view prefix,
+    absl::FunctionRef<bool(absl::string_view)> matches) const {
+  if (!is_standby() && facts_.restore.awaited) return false;
+  // Only a standby's step may read closed keys outside its own prefix.
+  RestoreTarget all(
+      &cluster_, facts_,
+      {.id = is_standby() ? restore_.id : 0, .prefix = std::string(prefix)});
+  bool found = false;
+  const absl::Status status =
+      all.Scan(0, [&](kv::Slot, kv::ScanPage::Entry& entry) {
+        found = matches(entry.key);
+        return !found;
+      });
+  if (!status.ok()) return status;
+  return found;
+}
+
 absl::Status ChangeMap(Cluster* cluster, const kv::BackupRequest& change,
                        kv::ClusterFacts* facts) {
   absl::StatusOr<kv::BackupAnswer> answer =

@@ -39,6 +39,10 @@ class RestoreTarget {
 
   // Any key that is there. Before Close() it does not see closed keys.
   absl::StatusOr<std::optional<std::string>> FindKey();
+  // Whether a key that begins with `prefix` matches, among all keys.
+  absl::StatusOr<bool> HasKey(
+      absl::string_view prefix,
+      absl::FunctionRef<bool(absl::string_view)> matches) const;
 
   // On return no replica that has the restore's writes serves clients. Returns
   // the highest version that any group has given.

@@ -40,6 +40,12 @@ class DatabasePrefix(fixture.Case):
                                 ("FLUSHDB",), ("SET", "k", 1))[2:4], [1, resp.OK])
         self.assertEqual(client.pipeline(("SELECT", 0), ("DBSIZE",))[1], len(RANDOM))
 
+        export = cluster.settings.with_name("export.jsonl")
+        cluster.kv739("del", "--escaped", "--prefix", r"\xff\x00kv739:db")
+        export.write_text(cluster.kv739("export").stdout)
+        cluster.kv739("import", str(export))
+        self.assertEqual(client.call("DBSIZE"), len(RANDOM))
+
         old = self.write_file(cluster, [OLD_KEY])
         self.assertIn("--redis-into 0", cluster.kv739("import", old, may_fail=True).stderr)
         self.assertIsInstance(client.call("GET", OLD_KEY), resp.Null)
@@ -60,6 +66,10 @@ class DatabasePrefix(fixture.Case):
         export.write_text(new.kv739("export").stdout)
         old.kv739("import", str(export))
         self.assertEqual(client.call("LRANGE", "list", 0, -1), [b"a"])
+
+        other.pipeline(("SELECT", 0), ("SET", OLD_KEY, "other"), ("SELECT", 3))
+        export.write_text(new.kv739("export").stdout)
+        self.assertIn("reserved", old.kv739("import", str(export), may_fail=True).stderr)
 
         new.kv739("restore", backup, "--replace")
         fixture.wait_for("the backup's prefix", lambda: other.call("KEYS", "*") == [b"user"])

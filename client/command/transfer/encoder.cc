@@ -10,6 +10,7 @@
 #include "kv/collection/consumer_groups.h"
 #include "kv/collection/members.h"
 #include "kv/request/options.h"
+#include "kv/request/redis_key_names.h"
 #include "kv/text/text.h"
 
 namespace kv739::command::transfer {
@@ -45,7 +46,18 @@ void AppendCsvField(absl::string_view text, std::string* out) {
   out->append(text.data(), text.size()).push_back('"');
 }
 
-constexpr char kLongKeyField[] = R"(,"long_key":true)";
+// Begins a line of JSON.
+void AppendKeyFields(const Encoder& encoder, absl::string_view key,
+                     std::string* out) {
+  out->append(R"({"key":)");
+  encoder.base64 ? AppendJsonBase64(key, out) : AppendJsonBytes(key, out);
+  if (encoder.IsLong(key)) out->append(R"(,"long_key":true)");
+  if (encoder.redis_prefix == kv::RedisPrefix::kLong &&
+      kv739::redis::IsReserved(kv::RedisPrefix::kShort, key) &&
+      !kv739::redis::IsReserved(kv::RedisPrefix::kLong, key)) {
+    out->append(R"(,"plain_key":true)");
+  }
+}
 
 void AppendJsonDate(uint64_t unix_ms, kv::Millis ttl_ms, std::string* out) {
   if (unix_ms == 0 || ttl_ms == 0) return;
@@ -102,9 +114,7 @@ absl::Status Encoder::Append(absl::string_view key, const kv::ItemView& item,
   const absl::string_view value = item.value;
   if (format == Format::kJsonLines) {
     const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
-    out->append(R"({"key":)");
-    append(key, out);
-    if (IsLong(key)) out->append(kLongKeyField);
+    AppendKeyFields(*this, key, out);
     out->append(R"(,"value":)");
     append(value, out);
     EndJsonLine(item, out, unix_ms);
@@ -170,9 +180,7 @@ absl::StatusOr<Encoder::Position> Encoder::AppendElements(
   if (elements.empty() && next.more && from.written > 0) return next;
 
   const auto append = base64 ? AppendJsonBase64 : AppendJsonBytes;
-  out->append(R"({"key":)");
-  append(key, out);
-  if (IsLong(key)) out->append(kLongKeyField);
+  AppendKeyFields(*this, key, out);
   absl::StrAppend(out, R"(,"type":")", kv::NameOf(all.type()), R"(","offset":)",
                   from.written, R"(,"elements":[)");
   for (const kv::Element& element : elements) {

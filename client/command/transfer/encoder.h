@@ -20,6 +20,7 @@ struct Encoder {
   bool base64 = false;      // for every key and value, also if it is text
   size_t prefix_bytes = 0;  // that a namespace adds to each key
   uint64_t unix_ms = 0;     // when the items had their `ttl_ms`
+  kv::RedisPrefix redis_prefix = kv::RedisPrefix::kShort;  // of their cluster
 
   bool IsLong(absl::string_view key) const {
     return prefix_bytes + key.size() > kv::kMaxKeyBytes;

@@ -14,6 +14,7 @@
 #include "client/command/transfer/encoder.h"
 #include "client/command/transfer/transfer.h"
 #include "kv/base/types.h"
+#include "kv/request/redis_key_names.h"
 #include "kv/request/view.h"
 #include "kv/text/text.h"
 #include "kv739/v1/kv.pb.h"
@@ -46,7 +47,9 @@ class Exporter {
   bool in_view() const {
     return !arguments_.stale && arguments_.view.consistent.value_or(true);
   }
-  void FindPrefix();
+  void FindPrefixes();
+  // Asks for the map at the first key whose line depends on it.
+  void Notice(absl::string_view key);
   void ScanCluster();
   void ScanServer(Context& connection, ClusterClient* client,
                   const std::string& address);
@@ -68,6 +71,7 @@ class Exporter {
   ProgressLine progress_;
   std::string page_;  // encoded, and not written yet
   uint64_t keys_ = 0;
+  bool has_asked_ = false;  // for the prefixes
   std::optional<Failure> failure_;
   // Slots that the one server does not serve: first and last of each range.
   std::vector<std::pair<uint32_t, uint32_t>> missing_;
@@ -97,6 +101,7 @@ int Exporter::Run() {
 }
 
 bool Exporter::Add(absl::string_view key, const kv::ItemView& item) {
+  Notice(key);
   const absl::Status status = encoder_.Append(key, item, &page_);
   if (!status.ok()) {
     failure_ = {kUsage, std::string(status.message())};
@@ -134,6 +139,7 @@ bool Exporter::FindDateOfView(kv739_client* view, int timeout_ms) {
 bool Exporter::AddCollection(kv739_client* client, int timeout_ms,
                              const kv::ScanPage::Entry& entry,
                              uint32_t next_slot) {
+  Notice(entry.key);
   transfer::Encoder::Position position;
   while (position.more) {
     std::string line;
@@ -173,11 +179,18 @@ bool Exporter::AddCollection(kv739_client* client, int timeout_ms,
   return true;
 }
 
-void Exporter::FindPrefix() {
+void Exporter::Notice(absl::string_view key) {
+  if (kv739::redis::IsReserved(kv::RedisPrefix::kShort, key)) FindPrefixes();
+}
+
+void Exporter::FindPrefixes() {
+  if (std::exchange(has_asked_, true)) return;
   const absl::StatusOr<ClusterClient*> servers = context_.Cluster();
   if (!servers.ok()) return;
   const ClusterAnswers answers = (*servers)->Ask(kPerServer);
   if (!answers.map) return;  // the scan reports why
+  if (answers.map->long_redis_prefix())
+    encoder_.redis_prefix = kv::RedisPrefix::kLong;
   for (const v1::Namespace& space : answers.map->namespaces()) {
     if (space.name() == context_.key_namespace()) {
       encoder_.prefix_bytes = space.prefix().size();
@@ -191,7 +204,7 @@ void Exporter::ScanCluster() {
     failure_ = {kUsage, std::string(client.status().message())};
     return;
   }
-  if (!context_.key_namespace().empty()) FindPrefix();
+  if (!context_.key_namespace().empty()) FindPrefixes();
   const auto timeout_ms = static_cast<int>(
       absl::ToInt64Milliseconds(context_.Timeout(kTransferTimeout)));
   if (arguments_.view.token != 0 && !FindDateOfView(*client, timeout_ms))

@@ -351,17 +351,23 @@ absl::Status Importer::AdoptShortPrefix() {
       !(has_databases || database_keys_.has_short_scripts())) {
     return absl::OkStatus();
   }
+  // The range has the keys of both prefixes. Those of the short one may be the
+  // input's own if this is its end.
+  const kv::RedisPrefix last = checks_first_ || database_keys_.is_older_export()
+                                   ? kv::RedisPrefix::kShort
+                                   : kLong;
   kv::Result result;
-  absl::Status status =
-      Execute(kv::RangeRequest({.from = kv739::redis::ReservedPrefix(kLong, 1),
-                                .max_keys = 1,
-                                .keys_only = true,
-                                .to = kv739::redis::ReservedPrefix(
-                                    kLong, kv739::redis::kDatabases)}),
-              &result);
+  absl::Status status = Execute(
+      kv::RangeRequest(
+          {.from = kv739::redis::ReservedPrefix(kLong, 1),
+           .max_keys = 1,
+           .keys_only = true,
+           .to = kv739::redis::ReservedPrefix(last, kv739::redis::kDatabases)}),
+      &result);
   if (status.ok() && !result.page->entries.empty()) {
     status = absl::FailedPreconditionError(
-        "this cluster's own databases 1 to 15 have keys; import it into a new "
+        "its own keys would move to other databases; import the file into a "
+        "new "
         "cluster, and copy each database from there with `kv739 import "
         "redis://HOST:PORT/DATABASE`");
   }
@@ -513,7 +519,10 @@ absl::StatusOr<bool> Importer::Classify(transfer::Record* record,
     if (absl::Status s = LearnPrefix(); !s.ok()) return s;
     // The keys of a file have their stored names.
     if (!redis_ && !in_namespace() && arguments_.redis_into < 0) {
-      if (!checked_) database_keys_.Add(record->key);
+      if (!checked_) database_keys_.Add(*record);
+      if (writer_ && !checks_first_ && database_keys_.is_older_export()) {
+        if (absl::Status s = AdoptShortPrefix(); !s.ok()) return s;
+      }
       if (database_.prefix == kv::RedisPrefix::kShort)
         transfer::ShortenDatabasePrefix(&record->key);
     }
@@ -588,7 +597,8 @@ std::string Importer::TargetProblem(const transfer::Record& record) {
                        : absl::StrCat("database ", database_.number),
         " is ", limit - prefix_.size());
   }
-  if (redis_ && !in_namespace() && database_.Reserves(record.key)) {
+  if ((redis_ || (record.plain_key && arguments_.redis_into < 0)) &&
+      !in_namespace() && database_.Reserves(record.key)) {
     return "in database 0, its prefix is reserved for the other databases";
   }
   if (ttls_.empty()) return "";

@@ -40,6 +40,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     if (!IsFlag() || depth_ != 1) return Unexpected();
     if (field_ == kHash) {
       if (value) record_->type = kv::ValueType::kHash;
+    } else if (field_ == kPlainKey) {
+      record_->plain_key = value;
     } else {
       (field_ == kMore ? record_->more : record_->long_key) = value;
     }
@@ -131,6 +133,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
   bool end_object() override {
     if (depth_ == 2 && !decoded_) return Unexpected();
     if (--depth_ > 0) return true;
+    record_->exported = seen_[kVersion] || seen_[kOffset];
     // A listing names the type of a large hash beside its value.
     if (seen_[kType] && seen_[kHash] && seen_[kValue] &&
         record_->type <= kv::ValueType::kLargeHash) {
@@ -173,6 +176,7 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     kExpires,
     kHash,
     kLongKey,
+    kPlainKey,
     kType,
     kElements,
     kOffset,
@@ -180,11 +184,13 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     kLastId,
     kFieldCount
   };
-  static constexpr absl::string_view kNames[] = {
-      "key",    "value",           "version", "version_string",
-      "ttl_ms", "expires_unix_ms", "hash",    "long_key",
-      "type",   "elements",        "offset",  "more",
-      "last_id"};
+  static constexpr absl::string_view kNames[] = {"key",       "value",
+                                                 "version",   "version_string",
+                                                 "ttl_ms",    "expires_unix_ms",
+                                                 "hash",      "long_key",
+                                                 "plain_key", "type",
+                                                 "elements",  "offset",
+                                                 "more",      "last_id"};
 
   // Where the current field goes, if it is the key or the value.
   std::string* Bytes() const {
@@ -198,7 +204,8 @@ class ObjectHandler final : public nlohmann::json::json_sax_t {
     return field_ == kVersion || field_ == kVersionString;
   }
   bool IsFlag() const {
-    return field_ == kHash || field_ == kLongKey || field_ == kMore;
+    return field_ == kHash || field_ == kLongKey || field_ == kPlainKey ||
+           field_ == kMore;
   }
   bool Number() { return (depth_ == 1 && IsVersion()) || Unexpected(); }
   bool IsTime() const { return field_ == kTimeToLive || field_ == kExpires; }

@@ -27,8 +27,10 @@ struct Record : kv::Item {
   std::string key;
   std::string problem;           // why it cannot be imported
   uint64_t expires_unix_ms = 0;  // 0: only `ttl_ms` counts
-  bool vanished = false;  // from its Redis, so there is nothing to import
-  bool long_key = false;  // the key may have more than 256 bytes
+  bool vanished = false;   // from its Redis, so there is nothing to import
+  bool long_key = false;   // the key may have more than 256 bytes
+  bool exported = false;   // it has fields that only an export writes
+  bool plain_key = false;  // of database 0, even if it begins like another's
   // A collection has these instead of a value, in one record or several.
   std::vector<kv::Element> elements;
   uint64_t offset = 0;  // elements in the earlier records

@@ -50,7 +50,7 @@ class PointExporter final : private kv::PageSource {
   const BackupJob& job_;
   const Context& context_;
   const std::string& prefix_;
-  const transfer::Encoder encoder_;
+  transfer::Encoder encoder_;
   std::string page_;  // encoded, and not written yet
   bool has_written_ = false;
   uint64_t keys_ = 0;
@@ -73,6 +73,7 @@ absl::Status PointExporter::Run(const backup::Catalog& catalog) {
   if (!chain->newest_point) {
     return absl::DataLossError(point->ToString() + " has no restore point");
   }
+  encoder_.redis_prefix = chain->traits.redis_prefix;
   absl::Status status = CheckScope(*chain);
   if (status.ok()) status = CopyKeys(*chain, *chain->newest_point);
   // Context::Finish() reports a failed write.

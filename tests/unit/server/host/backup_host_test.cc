@@ -526,17 +526,24 @@ TEST_F(StandbyHostTest, FollowsAndOpensTheNewestIntactPoint) {
   EXPECT_EQ(standby_.Get("k").value, "third");
 }
 
-TEST_F(StandbyHostTest, HasTheRedisPrefixOfItsPoint) {
-  for (const auto prefix : {kv::RedisPrefix::kLong, kv::RedisPrefix::kShort,
-                            kv::RedisPrefix::kLong}) {
-    primary_.SetRedisPrefix(prefix);
+TEST_F(StandbyHostTest, HasTheRedisPrefixOfItsKeys) {
+  const auto follow = [this](kv::RedisPrefix prefix) {
+    primary_.Fill(redis::StoredKey({1, prefix}, "k"), 1);
     SavePoint("v");
-    ASSERT_TRUE(Step(Job(standby_)).ok());
-    EXPECT_EQ(standby_.redis_prefix(), prefix);
-  }
-  SavePoint("last");
-  ASSERT_TRUE(Promote(/*force=*/false).ok());
-  EXPECT_EQ(standby_.redis_prefix(), kv::RedisPrefix::kLong);
+    EXPECT_TRUE(Step(Job(standby_)).ok());
+    return standby_.redis_prefix();
+  };
+  constexpr auto kOld = kv::RedisPrefix::kShort;
+  constexpr auto kNew = kv::RedisPrefix::kLong;
+  // Its points then look like those of a backup program of 0.6.0.
+  primary_.SetRedisPrefix(kOld);
+  standby_.SetRedisPrefix(kNew);
+  SavePoint("first");
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  EXPECT_EQ(standby_.redis_prefix(), kNew);
+  EXPECT_EQ(follow(kOld), kOld);
+  EXPECT_EQ(follow(kNew), kNew);
+  EXPECT_EQ(follow(kOld), kNew) << "a binary key of database 0";
 }
 
 TEST_F(StandbyHostTest, APromotionWaitsForALateFile) {
