@@ -48,7 +48,7 @@ bool Core::CanBeQuiet() const {
     if (KV739_PLANTED(Q2_quiet_though_one_lags)) break;
     if (peer.state() != Progress::State::kReplicate ||
         peer.match() != log_.last() || !peer.inflights().empty() ||
-        peer.fetching() || peer.last_heard() <= active_at_) {
+        peer.fetching() || peer.last_heard() <= active_at_ || !Counts(peer)) {
       return false;
     }
   }

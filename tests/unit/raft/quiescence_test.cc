@@ -111,6 +111,17 @@ TEST(QuiescenceTest, NotWhileAFollowerIsSilent) {
   EXPECT_TRUE(leader->IsLeader());
 }
 
+TEST(QuiescenceTest, NotAfterAFollowerHasFallenSilent) {
+  State state = Idle();
+  const uint32_t timeout = state.options.election_timeout_ticks;
+  state.options.quiesce_after_ticks = 3 * timeout;
+  IdleLeader leader(state);
+  for (uint32_t i = 0; i < timeout; ++i) leader.Tick();
+  for (uint32_t i = 0; i < 5 * timeout; ++i) leader.Tick(/*silent=*/3);
+  EXPECT_FALSE(leader->quiet());
+  leader.Rest();
+}
+
 TEST(QuiescenceTest, NotWhileSomethingIsUnderWay) {
   {
     IdleLeader leader;
