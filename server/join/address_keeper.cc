@@ -111,8 +111,9 @@ absl::Status MovedAwayError(const kv::Address& own, const kv::Address& mapped) {
       absl::FailedPreconditionError(absl::StrCat(
           "the cluster has this server at ", mapped.ToString(), ", not at ",
           own.ToString(),
-          ". If a copy of its data directory runs there, empty this one; "
-          "otherwise start it at that address first")),
+          ". If a copy of its data directory runs there, keep this one until "
+          "you know that the cluster has all writes; otherwise start it at "
+          "that address first")),
       kExitDirectory);
 }
 

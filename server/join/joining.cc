@@ -111,6 +111,14 @@ absl::Status WriteFiles(const StartStep& step, DataDirectory* directory) {
   return status.ok() || resumes ? status : WithExit(status, kExitDirectory);
 }
 
+// Whether `path` now leads to the directory of another server than the open
+// one.
+bool IsCovered(const DataDirectory& open, const std::string& path) {
+  const absl::StatusOr<Identity> there = DataDirectory::ReadIdentity(path);
+  return there.ok() && (!open.has_identity() ||
+                        there->incarnation != open.identity().incarnation);
+}
+
 // Does the steps of `machine`, and stores its decision in `membership`.
 absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
                    const ServerQuestions& questions, Membership* membership) {
@@ -118,6 +126,10 @@ absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
   std::unique_ptr<Presence> presence;
   InquiryThreads inquiries(questions);
   for (StartEvent event;;) {
+    if (IsCovered(*directory, config.data_dir)) {
+      return AsPassing(absl::UnavailableError(
+          absl::StrCat("a disk has been mounted at ", config.data_dir)));
+    }
     if (const auto call = presence ? presence->Called() : std::nullopt) {
       machine->OnCall(*call);
     }
@@ -148,11 +160,6 @@ absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
       return config.cancel != nullptr && config.cancel->HasBeenNotified();
     };
     if (cancelled()) return StartCancelled();
-    if (!directory->has_identity() &&
-        DataDirectory::HasIdentity(config.data_dir).value_or(false)) {
-      return AsPassing(absl::UnavailableError(
-          absl::StrCat("a disk has been mounted at ", config.data_dir)));
-    }
     if (step.reserve) {
       const auto reserved = directory->ReserveIncarnation();
       if (!reserved.ok()) return WithExit(reserved.status(), kExitDirectory);
