@@ -70,10 +70,11 @@ void Workload::ExecutePiece(SimClient* client, const kv::Request& request,
 
 void Workload::Execute(SimClient* client, kv::Request request,
                        uint64_t timeout_nanos, Done done) {
-  // It settles an unknown write (kv/request/unknown_write.h), and changes no
-  // key.
-  if (request.session != 0 &&
-      request.key == kv::UnknownWrite().Settlement().key) {
+  // These settle an unknown write (kv/request/unknown_write.h), or make a Redis
+  // session wait until the cluster has opened. They change no key.
+  if ((request.session != 0 &&
+       request.key == kv::UnknownWrite().Settlement().key) ||
+      (request.action == kv::Action::kGet && request.key == "k")) {
     return client->Execute(
         std::move(request), nullptr,
         [done = std::move(done)](kv::Result result) {

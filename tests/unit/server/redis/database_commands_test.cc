@@ -84,7 +84,8 @@ TEST_F(DatabaseCommandsTest, ASmallDatabaseTakesOneCallAndFewRequests) {
   EXPECT_EQ(calls_, 1u);
   EXPECT_EQ(Sorted(StringsIn(Call({"keys", "*"}))), keys);
   EXPECT_EQ(Call({"dbsize"}), ":50\r\n");
-  EXPECT_EQ(backend_.requests, 6u);
+  // Two ranges each, and a count that this backend does not answer.
+  EXPECT_EQ(backend_.requests, 7u);
 }
 
 TEST_F(DatabaseCommandsTest, ScanReturnsEachKeyOnceAndFilters) {
