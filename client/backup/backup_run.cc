@@ -119,13 +119,16 @@ absl::StatusOr<bool> BackupRun::CheckOwner(const kv::ClusterFacts& facts) {
   absl::StatusOr<bool> foreign =
       BelongsToAnother(&cluster_, job_.repository, facts.generation);
   if (!foreign.ok() || !*foreign) return foreign;
-  // A service keeps its options, and must not take the backup back when its
-  // cluster returns after it was replaced. That cluster still knows the name.
+  // A service keeps its options. So it takes the backup over only for a
+  // restored cluster, and not back for one that has saved points before.
   const kv::BackupInfo* const known =
       FindBackup(facts, job_.holder->info().name);
-  const bool was_replaced =
-      continuous_ && known != nullptr && known->point_unix_ms != 0;
-  if (options_.new_cluster && !job_.has_written && !was_replaced) return true;
+  const bool is_successor = facts.restore.begun > 0 &&
+                            (known == nullptr || known->point_unix_ms == 0);
+  if (options_.new_cluster && !job_.has_written &&
+      (!continuous_ || is_successor)) {
+    return true;
+  }
   if (KV739_PLANTED(B3_clone_takes_over_a_live_backup) &&
       facts.restore.begun > 0) {
     return true;

@@ -142,8 +142,15 @@ absl::StatusOr<bool> BelongsToAnother(Cluster* cluster, Repository* repository,
   const absl::StatusOr<std::vector<ChainStart>> starts =
       repository->ListStarts();
   if (!starts.ok()) return starts.status();
+  const auto has_points = [repository]() -> absl::StatusOr<bool> {
+    const absl::StatusOr<Catalog> catalog = repository->ListRecent();
+    if (!catalog.ok()) return catalog.status();
+    return !catalog->Points().empty();
+  };
+  bool has_lost_head = false;
   for (const ChainStart& start : std::views::reverse(*starts)) {
     const absl::StatusOr<ChainHead> head = repository->ReadHead(start.folder);
+    has_lost_head = has_lost_head || absl::IsDataLoss(head.status());
     if (IsFileProblem(head.status())) continue;
     if (!head.ok()) return head.status();
     if (head->generation == generation ||
@@ -152,11 +159,15 @@ absl::StatusOr<bool> BelongsToAnother(Cluster* cluster, Repository* repository,
             head->generation)) {
       return false;
     }
-    const absl::StatusOr<Catalog> catalog = repository->ListRecent();
-    if (!catalog.ok()) return catalog.status();
-    return !catalog->Points().empty();
+    return has_points();
   }
-  return false;
+  if (!has_lost_head) return false;
+  // No file names the owner. It is no cluster that has never saved a point.
+  const absl::StatusOr<kv::ClusterFacts> facts = cluster->Describe();
+  if (!facts.ok()) return facts.status();
+  if (std::ranges::any_of(facts->backups, &kv::BackupInfo::point_unix_ms))
+    return false;
+  return has_points();
 }
 
 }  // namespace kv739::backup

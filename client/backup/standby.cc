@@ -164,9 +164,8 @@ class StandbyRun {
     }
     return absl::FailedPreconditionError(absl::StrCat(
         "this backup began before this cluster was promoted, so it may lack "
-        "the "
-        "cluster's writes; use the new primary's URL, or discard those writes "
-        "with --discard-after ",
+        "the cluster's writes; use the new primary's URL, or discard those "
+        "writes with --discard-after ",
         standby_.number));
   }
 
@@ -185,8 +184,7 @@ class StandbyRun {
       culprit_ = kv::kDelayOfGroups;
       return absl::FailedPreconditionError(
           "a standby has only its primary's tokens, and this command's token "
-          "is "
-          "not among them; use cluster.pem, a certificate or a token of the "
+          "is not among them; use cluster.pem, a certificate or a token of the "
           "primary");
     }
     return CheckReplaceable();
@@ -289,24 +287,40 @@ class StandbyRun {
     }
   }
 
-  // Takes the standby to the newest intact point that was listed, but never
-  // back from a complete one.
-  absl::StatusOr<IntactPoint> ReachNewestIntact() {
+  // The listed points to which the standby may go: never back from a complete
+  // one. Their numbers tell the order only within its own backup.
+  std::vector<FileName> LaterPoints() const {
     std::vector<FileName> later = planner_.points();
-    if (standby_.complete()) {
-      std::erase_if(later, [this](const FileName& point) {
-        return point.number <= standby_.number &&
-               point.unix_ms <= standby_.unix_ms;
+    const bool is_own = planner_.Find(standby_.reached).has_value();
+    if (standby_.complete() &&
+        (is_own || job_.discard_after != standby_.number)) {
+      std::erase_if(later, [&](const FileName& point) {
+        return point.unix_ms <= standby_.unix_ms &&
+               (point.number <= standby_.number || !is_own);
       });
     }
+    return later;
+  }
+
+  absl::StatusOr<IntactPoint> ReachNewestIntact() {
+    std::vector<FileName> later = LaterPoints();
     if (later.empty() && !planner_.Find(standby_.reached)) {
       return absl::DataLossError(absl::StrCat(
           "the backup has no point after ", standby_.number,
-          ", which this cluster had reached; check the URL and the storage"));
+          ", which this cluster had reached; check the URL and the storage, or "
+          "go back with --replace --discard-after ",
+          standby_.number));
     }
-    return FindIntactPoint(
-        job_.repository, planner_.catalog(), std::move(later),
-        [this](const FileName& point) { return Reach(point); });
+    const auto reach = [this](const FileName& point) {
+      const absl::Status status = Reach(point);
+      // The storage denies a file. Earlier points may do without it.
+      return Insists() && absl::IsFailedPrecondition(status) &&
+                     culprit_ == kv::kDelayOfStorage
+                 ? absl::DataLossError(status.message())
+                 : status;
+    };
+    return FindIntactPoint(job_.repository, planner_.catalog(),
+                           std::move(later), reach);
   }
 
   // Loads the chain of the standby's point. Only a `whole` one tells which
@@ -470,6 +484,7 @@ class StandbyRun {
     }
     absl::Status status =
         CheckAtLeast(std::max(standby_.number, planner_.newest().number));
+    if (status.ok() && !Insists() && !IsPromoted()) status = AwaitFiles();
     if (status.ok()) status = Change({StandbyChange::kPromote});
     if (!status.ok()) return status;
     culprit_ = kv::kDelayOfStorage;
@@ -479,8 +494,74 @@ class StandbyRun {
         (culprit_ != kv::kDelayOfStorage && !job_.incomplete)) {
       return read;
     }
+    // The files are intact, and only this command cannot read them.
+    if (!job_.incomplete &&
+        (absl::IsPermissionDenied(read) || absl::IsUnimplemented(read))) {
+      return {read.code(), absl::StrCat(read.message(),
+                                        "; correct that, or pass --incomplete "
+                                        "to open the standby as it is")};
+    }
     environment_.OnWarning(std::string(read.message()));
     return Describe();
+  }
+
+  // DATA_LOSS if the listing lacks a file of the next step towards the point.
+  absl::Status CheckArrived(const FileName& point) {
+    const auto step = planner_.Plan(facts_.restore, point, /*stops=*/false);
+    if (!step.ok() || !step->has_value() || !(*step)->since)
+      return step.status();
+    for (const FileRef& file : (*step)->chain.events) {
+      if (file.name > standby_.reached &&
+          std::ranges::none_of(planner_.catalog().files,
+                               [&file](const Catalog::File& listed) {
+                                 return listed.name.ToString() == file.name;
+                               })) {
+        return absl::DataLossError(
+            absl::StrCat("backup file ", file.name, " is missing"));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  // A promotion cannot be called off. So it waits for late files before it
+  // begins, while the cluster can still go on as a standby.
+  absl::Status AwaitFiles() {
+    const uint64_t deadline = cluster_.Deadline();
+    while (standby_.complete() && standby_.number < planner_.newest().number) {
+      if (absl::Status status = LoadReached(/*whole=*/false); !status.ok())
+        return status;
+      const absl::StatusOr<IntactPoint> found = FindIntactPoint(
+          job_.repository, planner_.catalog(), LaterPoints(),
+          [this](const FileName& point) { return CheckArrived(point); });
+      if (!found.ok() || found->passed_over.ok()) return found.status();
+      absl::Status status = WaitForFile(
+          DescribeMiss(found->passed_over,
+                       found->point ? found->point->number : standby_.number),
+          deadline);
+      if (status.ok()) status = Describe();
+      if (status.ok()) status = List();
+      if (!status.ok()) return status;
+    }
+    return absl::OkStatus();
+  }
+
+  // `intact` is the number of a point, or 0.
+  static std::string DescribeMiss(const absl::Status& missed, uint64_t intact) {
+    return absl::StrCat(
+        missed.message(), "; ",
+        intact != 0
+            ? absl::StrCat("the newest intact restore point is ", intact)
+            : "no restore point is intact");
+  }
+
+  absl::Status WaitForFile(const std::string& miss, uint64_t deadline) {
+    if (cluster_.now() >= deadline) {
+      return absl::DataLossError(
+          miss +
+          "; repeat this command when the file has arrived, or pass --force");
+    }
+    NoteOnce(miss + "; waiting for the file");
+    return Pause();
   }
 
   // DATA_LOSS unless the standby then has the newest listed point. Only a
@@ -499,20 +580,11 @@ class StandbyRun {
       }
       if (missed.ok()) return missed;
       culprit_ = kv::kDelayOfStorage;
-      const std::string message =
-          absl::StrCat(missed.message(), "; ",
-                       standby_.complete()
-                           ? absl::StrCat("the newest intact restore point is ",
-                                          standby_.number)
-                           : "no restore point is intact");
-      if (Insists()) return absl::DataLossError("passed over: " + message);
-      if (cluster_.now() >= deadline) {
-        return absl::DataLossError(message +
-                                   "; repeat this command when the "
-                                   "file has arrived, or pass --force");
-      }
-      NoteOnce(message + "; waiting for the file");
-      if (absl::Status slept = Pause(); !slept.ok()) return slept;
+      const std::string miss =
+          DescribeMiss(missed, standby_.complete() ? standby_.number : 0);
+      if (Insists()) return absl::DataLossError("passed over: " + miss);
+      if (absl::Status status = WaitForFile(miss, deadline); !status.ok())
+        return status;
     }
   }
 

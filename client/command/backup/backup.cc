@@ -322,7 +322,7 @@ void AddStandbyFollowOptions(CLI::App* verb, BackupArguments* a) {
   verb->add_flag("--replace", a->replace,
                  "Replace the keys of a demoted cluster");
   AddNumberOption(verb, "--discard-after", &a->discard_after,
-                  "Discard the writes since the promotion at point N")
+                  "Discard the state of point N, and the writes since")
       ->needs("--replace");
   AddTempDir(verb, a);
   AddStorageOptions(verb, a);

@@ -420,6 +420,24 @@ TEST_F(BackupHostTest, AReplacedClusterStopsDespiteItsOldOption) {
               HasSubstr("another cluster"));
 }
 
+TEST_F(BackupHostTest, AnEmptyClusterTakesNoBackupOverByAccident) {
+  BackupSite lost(1, 1);
+  ASSERT_TRUE(Create(lost).ok());
+  BackupSite empty(2, 1);
+  options_.new_cluster = true;  // left in a service's settings
+  empty.on_wait = [&] { empty.stopped = empty.NowMicros() > 20'000'000; };
+  backup::FollowBackup(&empty, &repository_, &scratch_, options_).IgnoreError();
+  EXPECT_TRUE(empty.points.empty());
+
+  options_.new_cluster = false;
+  for (auto& [name, bytes] : storage_.files) {
+    if (name.ends_with(".manifest")) bytes.clear();
+  }
+  BackupSite stranger(3, 1);
+  EXPECT_THAT(Create(stranger).status().message(), HasSubstr("--new-cluster"));
+  EXPECT_TRUE(Create(lost).ok());
+}
+
 TEST_F(BackupHostTest, RecoveredClusterContinuesTheBackup) {
   BackupSite lost(1, 1);
   ASSERT_TRUE(Create(lost).ok());
@@ -556,6 +574,44 @@ TEST_F(StandbyHostTest, APromotionWaitsForALateFile) {
   };
   ASSERT_TRUE(Promote(/*force=*/false).ok());
   EXPECT_EQ(standby_.Get("k").value, "second");
+}
+
+TEST_F(StandbyHostTest, FollowsOnAfterAPromotionHasWaitedInVain) {
+  SavePoint("first");
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  auto late = storage_.files.extract(SavePoint("second"));
+  EXPECT_THAT(Promote(/*force=*/false).message(), HasSubstr("is missing"));
+  storage_.files.insert(std::move(late));
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  EXPECT_EQ(standby_.points.back().number, primary_.points.back().number);
+}
+
+TEST_F(StandbyHostTest, AForcedPromotionPassesOverOnlyAnUnreadablePoint) {
+  SavePoint("first");
+  ASSERT_TRUE(Step(Job(standby_)).ok());
+  SavePoint("second");
+  const std::string denied = SavePoint("third");
+  storage_.before = [&](backup::MemoryStorage::Call, const std::string& name) {
+    return name == denied ? absl::PermissionDeniedError("denied")
+                          : absl::OkStatus();
+  };
+  ASSERT_TRUE(Promote(/*force=*/true).ok());
+  EXPECT_EQ(standby_.Get("k").value, "second");
+}
+
+TEST_F(StandbyHostTest, GoesBackToAnObsoleteBackupOnlyOnRequest) {
+  for (int n = 0; n < 3; ++n) SavePoint("obsolete");
+  auto obsolete = std::exchange(storage_.files, {});
+  SavePoint("current");
+  backup::StandbyJob job = Job(standby_);
+  ASSERT_TRUE(Step(job).ok());
+  const uint64_t current = standby_.points.back().number;
+  storage_.files = std::move(obsolete);
+  Step(job).IgnoreError();
+  EXPECT_EQ(standby_.points.size(), 1u);
+  job.discard_after = current;
+  EXPECT_TRUE(Step(job).ok());
+  EXPECT_EQ(standby_.points.size(), 2u);
 }
 
 TEST_F(StandbyHostTest, AnOlderPointRepairsAStepWhoseFileWasLost) {
