@@ -202,8 +202,8 @@ class Cancellation(Case):
     def test_a_cancelled_thread_finishes_its_call(self) -> None:
         site, program = self.site(1, "red"), self.home / "program"
         site.call(["cc", Path(__file__).resolve().parent / "cancel_program.c", "-I", fixture.ROOT,
-                   "-L", fixture.OPTIONS.build / "client", "-l739kv", "-pthread", "-o", program]
-                  ).check_returncode()
+                   "-L", fixture.OPTIONS.build / "client", "-l739kv", "-pthread", "-std=gnu23",
+                   "-o", program]).check_returncode()
         done = site.call([program])
         check(done.returncode == 0, done)
 

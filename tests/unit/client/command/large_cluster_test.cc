@@ -31,9 +31,12 @@ class LargeClusterTest : public ::testing::Test {
   }
   void TearDown() override { kv739_close(client_); }
 
+  // The library does not try it as a range first.
+  static kv::Request Scan() {
+    return kv::ScanPageRequest({.prefix = "key", .of_one_group = true});
+  }
   std::vector<std::string> List(uint64_t limit, bool reads_ahead) {
-    kv::KeyWalk walk(kv::KeyWalk::Kind::kList,
-                     kv::ScanPageRequest({.prefix = "key"}), limit);
+    kv::KeyWalk walk(kv::KeyWalk::Kind::kList, Scan(), limit);
     client::ScanAhead ahead;
     std::vector<std::string> keys;
     while (!walk.done()) {
@@ -88,8 +91,7 @@ TEST_F(LargeClusterTest, ReadingAheadRestartsAfterUnusablePages) {
     return ++pages > 1 ? testing::ErrorReaction(v1::INVALID_ARGUMENT)
                        : Reaction{};
   });
-  kv::KeyWalk walk(kv::KeyWalk::Kind::kCount,
-                   kv::ScanPageRequest({.prefix = "key"}));
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kCount, Scan());
   client::ScanAhead ahead;
   ASSERT_EQ(AdvanceWalk(client_, kTimeoutMs, &walk, nullptr, &ahead), KV739_OK);
   cluster_.AwaitSeen(warmup + per_scan + kPages);
