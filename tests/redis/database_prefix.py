@@ -41,7 +41,7 @@ class DatabasePrefix(fixture.Case):
         self.assertEqual(client.pipeline(("SELECT", 0), ("DBSIZE",))[1], len(RANDOM))
 
         export = cluster.settings.with_name("export.jsonl")
-        cluster.kv739("del", "--escaped", "--prefix", r"\xff\x00kv739:db")
+        cluster.kv739("del", "--yes", "--escaped", "--prefix", r"\xff\x00kv739:db")
         export.write_text(cluster.kv739("export").stdout)
         cluster.kv739("import", str(export))
         self.assertEqual(client.call("DBSIZE"), len(RANDOM))

@@ -136,6 +136,7 @@ class Standby(Case):
 
     def test_a_planned_switch_and_a_disaster(self) -> None:
         east, west, other = self.site(1, "blue"), self.site(2, "none"), self.site(3, "red")
+        west.kv739("standby", "demote")
         self.follow(east, west, "first")
         self.await_health(east, 200)
         self.await_health(west, 503)
