@@ -488,7 +488,8 @@ class StandbyRun {
     if (status.ok()) status = Change({StandbyChange::kPromote});
     if (!status.ok()) return status;
     culprit_ = kv::kDelayOfStorage;
-    if (read.ok()) read = LoadReached(/*whole=*/job_.options.with_tokens);
+    if (read.ok() && (job_.options.with_tokens || awaited_ != standby_.reached))
+      read = LoadReached(/*whole=*/job_.options.with_tokens);
     if (read.ok()) read = ReachLastPoint();
     if (read.ok() || !Insists() || absl::IsCancelled(read) ||
         (culprit_ != kv::kDelayOfStorage && !job_.incomplete)) {
@@ -528,8 +529,10 @@ class StandbyRun {
   absl::Status AwaitFiles() {
     const uint64_t deadline = cluster_.Deadline();
     while (standby_.complete() && standby_.number < planner_.newest().number) {
-      if (absl::Status status = LoadReached(/*whole=*/false); !status.ok())
-        return status;
+      if (std::exchange(awaited_, standby_.reached) != standby_.reached) {
+        if (absl::Status status = LoadReached(/*whole=*/false); !status.ok())
+          return status;
+      }
       const absl::StatusOr<IntactPoint> found = FindIntactPoint(
           job_.repository, planner_.catalog(), LaterPoints(),
           [this](const FileName& point) { return CheckArrived(point); });
@@ -648,6 +651,7 @@ class StandbyRun {
   bool is_of_old_release_ = false;  // the cluster has rejected kv::CopyTokens
   std::vector<std::string> revocations_;  // the last ones that it has sent
   std::string last_note_;
+  std::string awaited_;  // the point whose chain AwaitFiles() has loaded
   std::optional<CountedCut> own_;  // the standby's keys at a cut of the backup
 };
 

@@ -196,11 +196,12 @@ TEST_F(BadInputTest, ADataDirectoryOfAnotherNodeOrClusterIsRefused) {
   EXPECT_EQ(as_other_node->code, kBadData) << as_other_node->error;
   EXPECT_THAT(as_other_node->error, HasSubstr(cluster().address(victim)));
 
-  Cluster stranger({.servers = 1});
+  Cluster stranger({.servers = 3});
   ASSERT_TRUE(stranger.Start().ok());
   const std::string config = cluster().dir() + "/other.conf";
   WriteFile(config, cluster().address(victim) + " metrics=1 http=2\n" +
-                        stranger.address(0) + " metrics=4 http=5\n");
+                        stranger.address(0) + " metrics=4 http=5\n" +
+                        stranger.address(1) + " metrics=7 http=8\n");
   auto as_other_cluster = RunCommand(ArgumentsWith(
       config, cluster().address(victim), cluster().data_dir(victim)));
   ASSERT_TRUE(as_other_cluster.ok()) << as_other_cluster.status().message();

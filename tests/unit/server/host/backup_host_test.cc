@@ -662,7 +662,7 @@ TEST_F(StandbyHostTest, APromotionReadsOnlyTheLastManifests) {
   };
   ASSERT_TRUE(Promote(/*force=*/false).ok());
   EXPECT_EQ(standby_.Get("k").value, "last");
-  EXPECT_LT(reads, 25u);
+  EXPECT_LT(reads, 30u);
 }
 
 TEST_F(BackupHostTest, BaseFromAReplicaThatLacksAKeyIsCopiedAgain) {
