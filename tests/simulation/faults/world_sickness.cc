@@ -101,7 +101,7 @@ void Sickness::Check() {
   for (const auto& server : world_->servers()) {
     if (server->index() == sick_) continue;
     TryReadiness(server.get());
-    Require(IsReady(*server), 0);
+    if (world_->now() >= ready_by_) Require(IsReady(*server), 0);
   }
   world_->result().sick_checks += world_->now() >= recovered_by_;
   world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
@@ -134,6 +134,11 @@ void Sickness::TryReadiness(SimServer* server) {
       server::ServerState state{server->id(), server->maps()->Get(), {}};
       const auto reasons = server::WhyNotReady(state, std::move(stats));
       if (reasons.empty()) met_at_[IsReady(*server)] = world_->now();
+      if (!reasons.empty() && ready_by_ == 0 &&
+          met_at_[IsReady(*server)] != 0 &&
+          (kind_ == Kind::kNarrowLink || kind_ == Kind::kNarrowLinks)) {
+        ready_by_ = world_->now() + kSickRecoveryNanos;
+      }
       why_not_[IsReady(*server)] = absl::StrJoin(reasons, "; ");
     });
   });

@@ -5,7 +5,8 @@
 //       leader that the healthy servers can connect to, and these are ready. No
 //       healthy server blames itself (P44). A disk or a link that suffices for
 //       a follower shows as slow only when its server first leads, so those
-//       get their 15 s from then.
+//       get their 15 s from then. A narrow link may suffice until a burst
+//       fills it, so a server has 15 s from its first unready moment.
 #ifndef KV739_TESTS_SIMULATION_FAULTS_WORLD_SICKNESS_H_
 #define KV739_TESTS_SIMULATION_FAULTS_WORLD_SICKNESS_H_
 
@@ -63,6 +64,7 @@ class Sickness {
   uint64_t longest_gap_ = 0;
   uint64_t sync_nanos_ = 0;         // of a slow disk
   uint64_t known_by_ = UINT64_MAX;  // 15 s after the sick server first leads
+  uint64_t ready_by_ = 0;  // 0: all have been ready since the sickness began
   std::map<std::string, uint64_t> met_at_;
   std::map<std::string, std::string> why_not_;
 };
