@@ -325,6 +325,9 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.expiry_sweep_ms = 2'000;
   options.key_index = p.IndexesAllKeys(index());
   if (p.index_step_keys > 0) options.index_step_keys = p.index_step_keys;
+  // A step reads 8 KiB for each of its keys, which must fit batch_read_bytes.
+  if (p.has(Fault::kKeyIndex) && p.has(Fault::kLargeValues))
+    options.index_step_keys = 1;
   options.await_restore = p.await_restore;
   options.mover.page_bytes = p.move_page_bytes;
   options.mover.bytes_per_second = p.move_bytes_per_s;
