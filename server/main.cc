@@ -156,8 +156,8 @@ void ReportWait(const std::string& waiting, absl::Duration until_next) {
 }
 
 // What a start that has failed can wait for; empty: nothing. A server comes
-// back when there is room, or its address or disk appears: whoever repairs that
-// need not know that it has to be started. A first start fails instead, because
+// back when there is room, or its address or disk appears, so that nobody has
+// to start it after such a repair. A first start fails instead, because
 // its operator is still there.
 std::string WhyStartWaits(const absl::Status& status,
                           const Configuration& found) {

@@ -121,7 +121,7 @@ void GuardCommit(kv739_txn* reads, kv::Update::Expiries expiries,
   commit->holder = reads->update.holder();
 }
 
-// Nobody waits for the result, because a reservation also ends by itself.
+// Nobody waits for the result, because a reservation also expires.
 void GiveUpTurn(Client* client, const kv739_txn& reads) {
   constexpr int kTimeoutMs = 250;
   std::optional<kv::Request> release = reads.update.Release();

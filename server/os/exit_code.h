@@ -17,7 +17,7 @@ absl::Status WithExit(absl::Status status, ExitCode code);
 // kExitFailure for an error without one.
 ExitCode ExitCodeOf(const absl::Status& status);
 
-// Marks an error whose cause may pass by itself, such as an address or a mount
+// Marks an error whose cause may be temporary, such as an address or a mount
 // that comes late. A server waits for that instead of exiting.
 absl::Status AsPassing(absl::Status status);
 bool IsPassing(const absl::Status& status);
