@@ -11,7 +11,7 @@ failed=0
 complain() { echo "$1"; failed=1; }
 
 shopt -s nullglob
-pages=(./*.md config/README.md docs/*.md docs/*/*.md)
+pages=(./*.md config/README.md docs/*.md docs/*/*.md tests/*.md tests/simulation/*.md)
 # The name of a test may stand on the next line.
 sources=$(find tests/ -name '*.cc' -exec awk '
   /^TEST(_F|_P)?\(/ { test = ""; begun = 1 }
