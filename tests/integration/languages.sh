@@ -2,9 +2,9 @@
 # languages.sh HEADING GRPC_ADDRESS HTTP_ADDRESS [PROGRAM]: does what
 # docs/guides/languages.md says under HEADING, in a folder of its own, against one
 # server. The program of the page must print "hello from LANGUAGE". With PROGRAM
-# that file takes its place, and may print anything. Exit code 77, and a word,
-# when a package that the page names is not installed. BUILD is the build tree
-# that the page takes for ./run's.
+# that file takes the place of the one in client/examples, and may print anything.
+# Exit code 77, and a word, when a package that the page names is not installed.
+# BUILD is the build tree that the page takes for ./run's.
 set -euo pipefail
 readonly heading=$1 grpc=$2 http=$3
 program=${4:+$(realpath "$4")}
@@ -26,10 +26,12 @@ for package in "${packages[@]}"; do
     exit 77
   }
 done
-# "`hello.py`:" stands before the program. Shells need none.
+# The commands name a program of client/examples, or "`hello.py`:" stands before
+# the program in the page. Shells need none.
 file=$(sed -nE 's/^.([A-Za-z]+[.][a-z]+).:$/\1/p' <<<"$section")
 if [[ $program ]]; then
-  cp "$program" "$folder/$file"
+  example=$(grep -oE 'client/examples/[^ ]+' <<<"$commands")
+  commands=${commands//"$example"/"${program@Q}"}
 elif [[ $file ]]; then
   block "$(grep -oE '^```[a-z]+$' <<<"$section" | grep -vxF '```sh' | tr -d '`')" >"$folder/$file"
 fi

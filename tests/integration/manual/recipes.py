@@ -5,8 +5,8 @@
     recipes.py --programs DIR PAGE     one page, with kv739 and kv739d of DIR
     recipes.py --print PAGE            the real output, to refresh a transcript
 
-Each page runs top to bottom in one bash, in an empty directory, against a new cluster of
-config/local.conf. The cluster has a private network, so the documented ports are always free.
+Each page runs top to bottom in one bash, in a directory that has only client/, against a new
+cluster of config/local.conf. It has a private network, so the documented ports are always free.
 kv739 is on PATH, KV739_CONFIG is set, and pkg-config and Python find the client library.
 A page with the line "<!-- cluster: single -->" gets `kv739d --single` instead, and no KV739_CONFIG.
 A page with the line "<!-- directory: checkout -->" finds config/ and build/release in its
@@ -214,6 +214,7 @@ def run_page(steps: list[Step], options: argparse.Namespace,
             cluster.settings.write_text("redis.enabled: true\n")  # as in ./run up
             cluster.start_supervised()
         (cluster.home / "page").mkdir()
+        (cluster.home / "page/client").symlink_to(ROOT / "client")
         environment = cluster.environment
         if CHECKOUT in text:
             environment = imitate_checkout(cluster.home / "page", options.build, environment)
