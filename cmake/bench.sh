@@ -42,7 +42,7 @@ command_bench() {
   for program in ${programs[@]+"${programs[@]}"}; do
     case $program in
       wal_bench | table_bench | upkeep_bench)
-        usage_error "$program is run by hand, see docs/operating/performance.md: build/release/tests/benchmark/$program" ;;
+        usage_error "$program is run by hand, see tests/benchmark/README.md: build/release/tests/benchmark/$program" ;;
     esac
     [[ " ${known[*]} " == *" $program "* ]] || usage_error "no such program: $program (${known[*]})"
   done

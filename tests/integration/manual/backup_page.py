@@ -196,11 +196,16 @@ def undo_a_delete(page: Page) -> None:
     change = report(f"backup history {MAIN} orders/17")["changes"][-1]
     check(change["change"] == "delete" and change["point_after"] == after, change)
     page.examples = {"--cut": cut, "--at": date}
+    later = {"orders/18": "5 pears", "orders/19": "1 plum"}
+    put(later)
+    page.run("kv739 export --from")
+    check(keys() == KEYS | later, keys())
     page.run("kv739 restore")
     page.run("kv739 get")
-    check(set(keys()) == {"users/1", "restored/orders/17", "restored/orders/18"}, keys())
+    copies = {"restored/orders/17": "3 apples", "restored/orders/18": "2 pears"}
+    check(keys() == KEYS | later | copies, keys())
     page.run("kv739 restore")
-    check(keys().items() >= KEYS.items() and version_of("orders/17") > old_version, keys())
+    check(keys() == KEYS | copies and version_of("orders/17") > old_version, keys())
 
 
 def undo_a_deployment(page: Page) -> None:
