@@ -182,6 +182,10 @@ class Core {
   // Ready::reads or Ready::failed_reads; the latter at once when not leader,
   // or when max_pending_reads wait already.
   void ReadIndex(ReadId id);
+  // The voters whose majority may confirm a read at commit() to somebody else,
+  // in place of a round. Null where only ReadIndex() can, or where it needs no
+  // round.
+  const std::vector<NodeId>* ReadWitnesses() const;
 
   // What Ready::persist described is durable.
   void Persisted(const PersistedPosition& position);
@@ -382,6 +386,8 @@ class Core {
   void ObservePace();
   void ChoosePrompt();
   bool MayHoldBack(const Progress& peer) const;
+  // None: not before the next tick.
+  std::optional<uint64_t> HoldEnds(const Progress& peer) const;
   bool IsHeldBack(const Progress& peer) const;
   // Begins or ends to hold back what the peer is to get; false: send now.
   bool GoesOnHolding(Progress* peer);

@@ -3,16 +3,17 @@
 //
 // An entry is committed once a majority has it, and the copies of the others
 // make that no sooner. Yet every message costs a wake-up, a log write and a
-// sync there and another wake-up here, however few entries it brings. So where
-// commits are the faster for it (raft/thrift.h), a leader sends at once to as
-// many followers as a majority needs, to those who have acknowledged fastest
-// lately, and to the others what has gathered since, after
-// Options::hold_back_nanos at the latest, or when it is many entries.
+// sync there and another wake-up here, however few entries it brings. So unless
+// that makes commits clearly slower (raft/thrift.h), a leader sends at once to
+// as many followers as a majority needs, to those who have acknowledged fastest
+// lately. The others get what has gathered at the next tick, or when it is many
+// entries. So the groups of a server send those messages together.
 //
 // Nothing that is safe depends on who is asked when. What a commit may lose is
-// time: where a prompt follower does not answer, its entries reach the others
-// up to hold_back_nanos later, and with their answers commit. It is not prompt
-// much longer then, for it counts as slow as it has not answered for long.
+// time: if a prompt follower does not answer, the others are asked after
+// Options::hold_back_nanos, or after twice the usual time of a commit if that
+// is longer. It is not prompt much longer then, for it counts as slow as it has
+// not answered for long.
 //
 // Followers that are behind are no matter of this: what is not the end of the
 // log is sent at once, and so is all while members change or leadership moves.
@@ -27,9 +28,8 @@ namespace kv739::raft {
 namespace {
 
 // More entries than this are not held back: a message of their own is little
-// beside them, and 256 saved no more. Bounds too how far a follower falls
-// behind.
-constexpr uint64_t kMaxHeldBack = 32;
+// beside them. Bounds too how far a follower falls behind.
+constexpr uint64_t kMaxHeldBack = 128;
 // A prompt follower is replaced when another one takes half as long and this
 // much less: which of two equals is a little faster changes all the time.
 constexpr uint64_t kClearlySlowerNanos = 1'000'000;
@@ -96,41 +96,48 @@ bool Core::MayHoldBack(const Progress& peer) const {
          peer.next() + kMaxHeldBack > log_.last();
 }
 
+std::optional<uint64_t> Core::HoldEnds(const Progress& peer) const {
+  const auto& leader = std::get<Leader>(role_);
+  if (peer.pace().hold == Pace::Hold::kOver) return 0;
+  if (log_.committed() == log_.last()) return std::nullopt;
+  return leader.thrift.waits_since() +
+         std::max(options_.hold_back_nanos, 2 * leader.thrift.usual_nanos());
+}
+
 bool Core::IsHeldBack(const Progress& peer) const {
-  const std::optional<uint64_t>& until = peer.pace().held_until;
-  if (!until || !MayHoldBack(peer)) return false;
-  return nanos_ < *until || KV739_PLANTED(L5_held_back_for_ever);
+  if (peer.pace().hold == Pace::Hold::kNone || !MayHoldBack(peer)) return false;
+  const std::optional<uint64_t> ends = HoldEnds(peer);
+  return !ends || nanos_ < *ends || KV739_PLANTED(L5_held_back_for_ever);
 }
 
 bool Core::GoesOnHolding(Progress* peer) {
-  std::optional<uint64_t>& until = peer->pace().held_until;
-  if (!until && MayHoldBack(*peer) && peer->CanSend(log_.last())) {
-    until = nanos_ + options_.hold_back_nanos;
+  Pace::Hold& hold = peer->pace().hold;
+  if (hold == Pace::Hold::kNone && MayHoldBack(*peer) &&
+      peer->CanSend(log_.last())) {
+    hold = Pace::Hold::kHeld;
   }
   if (IsHeldBack(*peer)) return true;
-  until.reset();
+  hold = Pace::Hold::kNone;
   return false;
 }
 
-// For owners whose clock stands still, or who do not heed HeldBackUntil().
 void Core::TickHoldingBack() {
   for (Progress& peer : std::get<Leader>(role_).peers) {
-    if (peer.pace().held_until) peer.pace().held_until = 0;
+    Pace::Hold& hold = peer.pace().hold;
+    if (hold == Pace::Hold::kHeld) hold = Pace::Hold::kOver;
   }
 }
 
 uint64_t Core::HeldBackUntil() const {
   const auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return 0;
-  uint64_t first = 0;
   for (const Progress& peer : leader->peers) {
     // It may have acknowledged meanwhile what was held back for it, by an
     // answer to what it was sent long ago.
     if (!IsHeldBack(peer) || !peer.CanSend(log_.last())) continue;
-    const uint64_t until = *peer.pace().held_until;
-    if (first == 0 || until < first) first = until;
+    return HoldEnds(peer).value_or(0);
   }
-  return first;
+  return 0;
 }
 
 }  // namespace kv739::raft

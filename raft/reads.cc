@@ -13,6 +13,14 @@ void Core::ReadIndex(ReadId id) {
   }
 }
 
+const std::vector<NodeId>* Core::ReadWitnesses() const {
+  if (!IsLeader() || !CommittedInOwnTerm() || Changing() || Removed() ||
+      IsAlone() || HoldsLease()) {
+    return nullptr;
+  }
+  return &configuration().voters;
+}
+
 bool Core::CanStartRead() const {
   // Thesis 6.4, step 1: before an entry of its own term is committed, a leader
   // does not know which entries are committed.

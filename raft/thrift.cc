@@ -7,6 +7,8 @@ namespace {
 
 // Of moving averages: the weight of the last value is one in so many.
 constexpr uint64_t kMemory = 8;
+// All followers are asked if that saves one part in so many of the time.
+constexpr uint64_t kClearlyFaster = 5;
 
 void AddTo(uint64_t* average, uint64_t value) {
   *average =
@@ -29,12 +31,14 @@ void Pace::Observe(Index match, Index sent, uint64_t nanos) {
 void Thrift::Proposed(Index last, uint64_t nanos) {
   if (last <= seen_) return;
   seen_ = last;
-  timer_.Start(last, nanos);
+  if (timer_.Start(last, nanos)) timed_at_ = nanos;
 }
 
 void Thrift::Committed(Index index, uint64_t nanos) {
   const std::optional<uint64_t> taken = timer_.Reached(index, nanos);
-  if (taken) Count(*taken);
+  if (!taken) return;
+  timed_at_ = nanos;
+  Count(*taken);
 }
 
 void Thrift::Count(uint64_t nanos) {
@@ -74,7 +78,10 @@ void Thrift::NextTurn() {
 
 void Thrift::Decide() {
   const uint64_t kept = kept_nanos_ / 2;
-  if (trial_nanos_ < kept - kept / 32) {
+  const uint64_t few = few_ ? kept : trial_nanos_;
+  const uint64_t all = few_ ? trial_nanos_ : kept;
+  // Asking all also slows other groups and clients, which no timer here shows.
+  if (few_ == (all < few - few / kClearlyFaster)) {
     few_ = !few_;
     rest_ = kMinRest;
   } else {

@@ -6,7 +6,8 @@
 // spare. Asking all is the sooner where followers' times differ from message to
 // message: of four the two that happen to be fastest make a majority, and of
 // two the slower one does. Nobody knows beforehand which it is, so commits are
-// timed both ways, and the faster one is kept until the next trial.
+// timed both ways now and then. All are asked only while that is clearly
+// faster.
 //
 // Pure computations. Times in nanoseconds of a clock that does not jump.
 #ifndef KV739_RAFT_THRIFT_H_
@@ -23,9 +24,11 @@ namespace kv739::raft {
 // Times one thing at a time: from when an index was sent off until it is there.
 class IndexTimer {
  public:
-  // Does nothing while another one is timed.
-  void Start(Index index, uint64_t nanos) {
-    if (!timed_) timed_ = Timed{index, nanos};
+  // Does nothing, and returns false, while another one is timed.
+  bool Start(Index index, uint64_t nanos) {
+    if (timed_) return false;
+    timed_ = Timed{index, nanos};
+    return true;
   }
   // All up to `index` is there: how long it took, if that was timed.
   std::optional<uint64_t> Reached(Index index, uint64_t nanos);
@@ -60,8 +63,9 @@ class Pace {
 
   // It is asked first.
   bool prompt = true;
-  // Entries for it wait until then.
-  std::optional<uint64_t> held_until;
+  // Whether entries for it wait, or a tick has ended that.
+  enum class Hold : uint8_t { kNone, kHeld, kOver };
+  Hold hold = Hold::kNone;
 
  private:
   IndexTimer timer_;
@@ -87,6 +91,11 @@ class Thrift {
   // Whether only a majority is to be asked first, now.
   bool asks_few() const { return few_ != (turn_ == Turn::kTrial); }
 
+  // The time of a commit: a moving average, or 0.
+  uint64_t usual_nanos() const { return average_; }
+  // When the batch that is being timed was proposed, or else the last commit.
+  uint64_t waits_since() const { return timed_at_; }
+
   // Entries up to `last` are there to be sent.
   void Proposed(Index last, uint64_t nanos);
   void Committed(Index index, uint64_t nanos);
@@ -98,13 +107,14 @@ class Thrift {
   void NextTurn();
   void Decide();
 
-  bool few_ = false;  // the way that is kept
-  Turn turn_ = Turn::kBefore;
+  bool few_ = true;  // the way that is kept
+  Turn turn_ = Turn::kRest;
   uint32_t batches_ = 0;  // of this turn
   uint32_t rest_ = kMinRest;
   uint64_t kept_nanos_ = 0;  // both turns around the trial
   uint64_t trial_nanos_ = 0;
   uint64_t average_ = 0;
+  uint64_t timed_at_ = 0;  // when a timed batch was last proposed or committed
   Index seen_;
   IndexTimer timer_;
 };

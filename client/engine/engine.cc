@@ -213,6 +213,7 @@ bool Engine::Settle(const OperationPtr& operation) {
 
 // Sends to the member that is believed to lead.
 void Engine::Send(const OperationPtr& operation) {
+  if (!operation->questions.empty()) ForgetWitnesses(operation.get());
   if (operation->merge != nullptr) return BeginRound(operation);
   if (operation->request.action == kv::Action::kOpenSession) {
     if (operation->for_engine && AbandonOpening(operation)) return;
@@ -231,6 +232,7 @@ void Engine::Send(const OperationPtr& operation) {
   }
   AskForHellos(operation->group);
   if (AvoidsStranger(operation, *node)) return;
+  if (MayUseWitnesses(*operation, *node)) AskWitnesses(operation.get(), *node);
   if (std::exchange(operation->tried, true) && !operation->for_engine) {
     ++stats_.retries;
   }
@@ -257,11 +259,15 @@ void Engine::AddAttempt(const OperationPtr& operation, NodeIndex node) {
   ++queue.alive;
   router_.health(node).OnRequest(operation->request.wait_ms == 0 ? now_
                                                                  : kNever);
-  if (!queue.announced) Announce(node);
+  if (!queue.announced && !operation->IsQuestion()) Announce(node);
 }
 
 // Sends again, now or after a pause. `hop`: a leader was named.
 void Engine::Retry(const OperationPtr& operation, bool hop) {
+  if (operation->IsQuestion()) {
+    return FinishFailed(operation, kv::Code::kUnavailable, "");
+  }
+  ForgetWitnesses(operation.get());
   if (FinishIfAbandoned(operation)) return;
   if (operation->free_tries > 0 && router_.Target(operation->group)) {
     --operation->free_tries;
@@ -306,6 +312,9 @@ void Engine::ArmNext(const OperationPtr& operation) {
 }
 
 void Engine::OnTimer(const OperationPtr& operation) {
+  if (operation->IsQuestion()) {
+    return FinishFailed(operation, kv::Code::kTimeout, "");
+  }
   if (now_ >= EndOf(*operation)) {
     if (operation->phase == Phase::kTrying) {
       const NodeIndex node = attempts_.at(operation->attempts.back()).node;
@@ -326,6 +335,7 @@ void Engine::OnTimer(const OperationPtr& operation) {
     return;
   }
   if (operation->phase != Phase::kTrying) return;
+  if (operation->awaits_reports()) return AskLeaderToConfirm(operation);
   if (std::exchange(operation->probes, false)) return Probe(operation);
   // Silence. What is still queued will not be sent any more.
   const uint64_t tag = operation->attempts.back();
@@ -391,6 +401,7 @@ void Engine::Finish(const OperationPtr& operation, kv::Result&& result) {
   const Phase phase = std::exchange(operation->phase, Phase::kDone);
   operation->result = std::move(result);
   if (operation->for_engine) return;
+  if (operation->IsQuestion()) return EndQuestion(operation);
   if (operation->is_part) return OnPartFinished(operation);
   if (operation->request.IsBatch()) return EndBatch(operation);
   for (const OperationPtr& part : std::exchange(operation->parts, {})) {
@@ -607,7 +618,8 @@ size_t Engine::Waiting(NodeIndex node) { return QueueOf(node).alive; }
 std::optional<raft::GroupId> Engine::FirstGroup(NodeIndex node) {
   for (const uint64_t tag : QueueOf(node).tags) {
     const auto attempt = attempts_.find(tag);
-    if (attempt != attempts_.end()) return attempt->second.operation->group;
+    if (attempt != attempts_.end() && !attempt->second.operation->IsQuestion())
+      return attempt->second.operation->group;
   }
   return std::nullopt;
 }
@@ -689,12 +701,17 @@ std::vector<Outgoing> Engine::TakeBatch(NodeIndex node) {
                                  : attempt.operation->deadline;
     ++attempt.operation->doubt;
     stats_.bytes_sent += DataBytes(*attempt.operation);
+    if (!attempt.operation->questions.empty() ||
+        attempt.operation->IsQuestion())
+      OnTaken(attempt.operation.get());
     Outgoing& out = batch.emplace_back();
     out.tag = tag;
     out.operation = attempt.operation;
     out.identity = attempt.identity;
     out.deadline = deadline;
     out.flags = doubt;
+    out.has_witnesses = attempt.operation->asks_witnesses;
+    out.pending = pending_ - background_;
     out.settles = settles && !KV739_PLANTED(Y6_batch_in_doubt_runs_again);
     if (attempt.operation->IsCallersSession()) {
       out.floor = attempt.operation->request.floor;

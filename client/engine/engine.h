@@ -41,6 +41,8 @@
 // over, the engine takes the new map and drops the sessions. The new cluster
 // knows none of them, so writes in doubt end with KV739_E_UNKNOWN.
 //
+// The engine confirms a get itself where that saves a round trip
+// (engine_witnesses.cc).
 // A get with `at_least` is a session read. The engine raises that number to
 // what its ReadToken says, asks any replica, and after a rejection the leader.
 // A range becomes one request for each group (range_merge.h).
@@ -105,7 +107,9 @@ struct Outgoing {
   Instant deadline = kNever;
   // A Redis batch may be running or done, so its value must be left out.
   bool settles = false;
-  uint8_t flags = 0;  // kv::kSenderIsOverloaded and kv::kWritesAreInDoubt
+  bool has_witnesses = false;  // see kv::Request
+  uint8_t flags = 0;   // kv::kSenderIsOverloaded and kv::kWritesAreInDoubt
+  size_t pending = 0;  // operations of the client's callers, at all servers
 };
 
 // A sentence for the program's log; `level` as of lib739kv.h.
@@ -138,6 +142,7 @@ class Engine {
     // It serves many unrelated callers, so it keeps no read token, and it
     // belongs to the cluster whose maps LearnMap() gets.
     bool inside_server = false;
+    std::string own_address = {};  // of that server
     // The name of the namespace that all keys are in (key_scope.h), or "".
     std::string key_namespace = {};
     uint64_t view = 0;  // the token of the view that all reads use
@@ -149,8 +154,10 @@ class Engine {
   // KV739_E_OVERLOADED or KV739_E_CLOSED with its result set.
   int Submit(std::shared_ptr<Operation> operation, Instant now);
   // What is queued for `node`, up to the byte bound or one operation; it
-  // counts as sent. Empty when nothing is.
+  // counts as sent. Empty when nothing is. Questions to other nodes may then
+  // be due, which the next effects or TakeSends() name.
   std::vector<Outgoing> TakeBatch(NodeIndex node);
+  bool TakeQuestionsDue() { return std::exchange(questions_due_, false); }
   // Operations that have not been taken.
   size_t Waiting(NodeIndex node);
   // A new connection to the node is open, and nothing was taken for it yet.
@@ -236,7 +243,13 @@ class Engine {
     bool sent = false;
     kv::Sequence floor = 0;  // that it was sent with
   };
+  struct Witness {
+    std::shared_ptr<Question> question;  // the latest
+    Instant usual_time = 0;              // of its reports; 0: unknown
+    Instant paused_until = 0;
+  };
   struct NodeQueue {
+    Witness witness;
     std::deque<uint64_t> tags;  // some of attempts that are gone
     size_t alive = 0;
     bool announced = false;                      // is in effects_.send
@@ -408,6 +421,18 @@ class Engine {
   void EndPacedGet(const Operation& get, bool was_queued);
   void PumpGets(GetQueueKey key);
 
+  // Gets in one round trip (engine_witnesses.cc).
+  bool MayUseWitnesses(const Operation& get, NodeIndex leader) const;
+  void AskWitnesses(Operation* get, NodeIndex leader);
+  std::shared_ptr<Question> Ask(NodeIndex node, raft::GroupId group);
+  void OnTaken(Operation* operation);  // a question, or a get that has some
+  void EndQuestion(const OperationPtr& operation);
+  void OnConditionalAnswer(const OperationPtr& get, kv::Result&& answer);
+  void CountReports(const OperationPtr& get);
+  void AskLeaderToConfirm(const OperationPtr& get);
+  void OnLeaderConfirmed(raft::GroupId group);
+  static void ForgetWitnesses(Operation* get);
+
   // Answers (engine_answers.cc).
   void OnAnswer(NodeIndex node, kv::Result&& answer);
   void OnDone(const OperationPtr& operation, NodeIndex node,
@@ -447,6 +472,8 @@ class Engine {
   std::vector<NodeQueue> queues_;
   std::map<SessionKey, Session> sessions_;
   std::map<GetQueueKey, GetQueue> get_queues_;  // only of slow groups
+  absl::flat_hash_map<raft::GroupId, Instant> witnesses_paused_until_;
+  bool questions_due_ = false;
   TimerWheel<Operation> timers_{&Operation::hook};
   // Refused by groups that do not serve their slots, and not tried again since:
   // as long as there are any, the map is fetched in a hurry.

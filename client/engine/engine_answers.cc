@@ -110,10 +110,15 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
     return;
   }
   const OperationPtr operation = it->second.operation;
+  if (operation->IsQuestion()) return Finish(operation, std::move(answer));
   const WriteIdentity identity = it->second.identity;
   const kv::Sequence floor = it->second.floor;
   operation->answered = true;
+  if (answer.condition != nullptr) {
+    return OnConditionalAnswer(operation, std::move(answer));
+  }
   if (answer.code == kv::Code::kOk) {
+    if (operation->asks_witnesses) OnLeaderConfirmed(operation->group);
     // Any replica answers a stale read.
     if (!operation->request.stale)
       router_.Succeeded(operation->group, node, now_);

@@ -55,6 +55,8 @@ inline bool IsRetryable(int code) {
 
 using NodeIndex = uint32_t;  // of the router's table of addresses
 
+struct Question;  // to a witness; see engine_witnesses.cc
+
 class Operation {
  public:
   explicit Operation(kv::Request&& r)
@@ -126,6 +128,10 @@ class Operation {
     return {group, opens_for_batches || request.IsRedisBatch()};
   }
 
+  bool IsQuestion() const { return request.action == kv::Action::kTerms; }
+  // `result` is the leader's answer, which the witnesses must still confirm.
+  bool awaits_reports() const { return result.condition != nullptr; }
+
   kv::Request own_request;
   size_t prefix_bytes = 0;    // that were added to its keys
   ReadToken::Mark mark = 0;   // of a session read
@@ -143,6 +149,9 @@ class Operation {
     std::vector<NodeIndex> lacking;  // the members that do not have it
   };
   std::unique_ptr<View> view;
+  // Of the first attempt of a get. It relies on them only if `asks_witnesses`.
+  absl::InlinedVector<std::shared_ptr<Question>, 2> questions;
+  bool asks_witnesses = false;
   bool for_engine = false;  // opens one of the engine's own sessions
   bool opens_for_batches = false;
   Phase phase = Phase::kNew;

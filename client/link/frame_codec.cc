@@ -13,7 +13,8 @@ kv::Attempt AttemptOf(const Outgoing& out, Instant now) {
                       .session = out.identity.session,
                       .sequence = out.identity.sequence,
                       .floor = out.floor,
-                      .settles = out.settles};
+                      .settles = out.settles,
+                      .has_witnesses = out.has_witnesses};
   if (out.deadline != kNever) {
     // Rounded up: the server must not give up before the caller does.
     attempt.timeout_ms = static_cast<uint32_t>(std::clamp<Instant>(

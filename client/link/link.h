@@ -20,6 +20,8 @@ class Link {
    public:
     virtual ~Owner() = default;
     virtual std::vector<Outgoing> TakeBatch(NodeIndex node) = 0;
+    // That batch has left, which may make others due.
+    virtual void OnSent() = 0;
     // Operations that the next batch would have.
     virtual size_t Waiting(NodeIndex node) = 0;
     virtual void OnConnected(NodeIndex node) = 0;

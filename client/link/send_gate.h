@@ -10,13 +10,14 @@
 
 namespace kv739::client {
 
-// So many messages may be out without any answer since, or one when it and
-// those before it have this many operations in all; more operations wait for
-// an answer, or for the next tick, and then travel together. Few callers get
-// their messages out at once; of many, one message is under way and the next
-// gathers, so that batches are larger and cost the servers less for each. With
-// kLargeMessage gathered it is large enough, and goes while servers work on the
-// one before. Writes wait for disks: a crowd of them is larger.
+// So many messages may be out without any answer since, or one when the
+// client has this many operations in flight at all servers together; more
+// operations wait for an answer, or for the next tick, and then travel
+// together. Few callers get their messages out at once; of many, one message is
+// under way and the next gathers, so that batches are larger and cost the
+// servers less for each. With kLargeMessage gathered it is large enough, and
+// goes while servers work on the one before. Writes wait for disks: a crowd of
+// them is larger.
 inline constexpr int kMaxUnanswered = 16;
 inline constexpr size_t kCrowd = 32;
 inline constexpr size_t kCrowdOfReads = 8;
@@ -29,30 +30,31 @@ struct SendGate {
   bool held = false;     // something came and waits for an answer
   int unanswered = 0;
   size_t out_operations = 0;  // without an answer so far
-  size_t out_reads = 0;       // of them, at most
+  bool crowded = false;       // when the last message left
 
   // Better to wait for an answer, and for company, than to go now with those
   // that are waiting.
   bool Full(size_t waiting) const {
     return unanswered >= kMaxUnanswered ||
-           (unanswered > 0 && waiting < kLargeMessage &&
-            (out_operations >= kCrowd || out_reads >= kCrowdOfReads));
+           (unanswered > 0 && waiting < kLargeMessage && crowded);
   }
   void OnSent(const std::vector<Outgoing>& batch) {
     const size_t before = out_operations;
+    bool reads = false;
     for (const Outgoing& out : batch) {
       // A long poll is not answered soon, so nothing may wait for it.
       if (out.operation->request.wait_ms > 0) continue;
       ++out_operations;
-      if (!out.operation->request.IsWrite()) ++out_reads;
+      reads = reads || !out.operation->request.IsWrite();
     }
-    if (out_operations > before) ++unanswered;
+    if (out_operations == before) return;
+    ++unanswered;
+    crowded = batch.back().pending >= (reads ? kCrowdOfReads : kCrowd);
   }
   // True: what was held may go.
   bool OnAnswers(size_t answers) {
     unanswered = 0;
     out_operations -= std::min(out_operations, answers);
-    out_reads = std::min(out_reads, out_operations);
     return std::exchange(held, false);
   }
 };

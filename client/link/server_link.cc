@@ -198,6 +198,7 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
                      connection->server_level);
     sent = Send(connection, FrameType::kRequests, flags);
   }
+  if (took_any) owner_->OnSent();
   if (!sent) return false;  // SendRest() continues
   const std::lock_guard lock(mutex_);
   connection->writing = false;

@@ -53,6 +53,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
   chosen.view = options.view;
   chosen.follows_promotions = options.follows_promotions;
   chosen.inside_server = options.local_link != nullptr;
+  chosen.own_address = options.own_address;
   if (options.connect_timeout_ms >= 0) {
     chosen.connect_timeout = options.connect_timeout_ms * kMillisecond;
   }
@@ -64,6 +65,7 @@ Engine::Options EngineOptions(const Client::Options& options) {
 SyncOperation::SyncOperation(kv::Request&& r) : Operation(std::move(r)) {}
 
 void SyncOperation::Finished() {
+  if (woken_ != nullptr) ++*woken_;
   done_.Give();
   if (loop_ != nullptr && reader_ != std::this_thread::get_id()) {
     loop_->WakeCaller();
@@ -205,6 +207,8 @@ void Client::SendSubmitted(std::unique_lock<std::mutex> lock) {
   if (held_) WakeIfAsleep();         // the next tick ends the wait
   if (delivering_ || held_) return;  // sent at the end of that
   Effects effects = engine_.TakeEffects();
+  ++gathered_;
+  Gather(&effects);
   WakeIfAsleep();
   lock.unlock();
   Perform(std::move(effects));
@@ -223,8 +227,16 @@ int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
     caller_reads_ = true;
     operation->ReadAt(&loop_);
   }
+  const bool counted = !reads && until == kNever;
+  if (counted) operation->CountIn(&woken_);
   const int code = Submit(operation, std::move(lock));
   if (code == KV739_OK) operation->Wait(until);
+  if (code == KV739_OK && counted && --woken_ == 0 && gathers_) {
+    std::unique_lock again(mutex_);
+    Effects effects = {.send = EndGathering()};
+    again.unlock();
+    Perform(std::move(effects));
+  }
   if (!reads) return code;
   caller_reads_ = false;
   if (code == KV739_OK && !operation->finished()) {
@@ -232,6 +244,30 @@ int Client::SubmitAndWait(const std::shared_ptr<SyncOperation>& operation,
     NoteCompany();  // the reply thread has to read the answer
   }
   return code;
+}
+
+void Client::Gather(Effects* effects) {
+  if (woken_ == 0 && !gathers_) {
+    gathered_ = 0;
+    return;
+  }
+  for (const NodeIndex node : std::exchange(effects->send, {})) {
+    if (!std::ranges::contains(gathered_for_, node))
+      gathered_for_.push_back(node);
+  }
+  // First, so that the last woken caller either sees it or is seen here.
+  gathers_ = true;
+  const size_t woken = woken_;
+  if (woken == 0 || woken + engine_.pending() < kCrowdOfReads ||
+      gathered_ >= kCrowd) {
+    effects->send = EndGathering();
+  }
+}
+
+std::vector<NodeIndex> Client::EndGathering() {
+  gathers_ = false;
+  gathered_ = 0;
+  return std::exchange(gathered_for_, {});
 }
 
 bool Client::CallersRead() const { return calls_alone_ >= kCallsAlone; }
@@ -481,6 +517,8 @@ void Client::Tick() {
     engine_.Tick(Now());
     FireTimers(ticked_);
     effects = TakeEffects();
+    // A woken caller may not get a processor for long.
+    if (gathers_) effects.send = EndGathering();
   }
   Perform(std::move(effects));
   for (Link* link : Links()) link->Tick(Now());
@@ -548,6 +586,7 @@ std::vector<Link*> Client::Links() {
 
 Effects Client::TakeEffects() {
   Effects effects = engine_.TakeEffects();
+  Gather(&effects);
   for (auto& operation : late_) effects.done.push_back(std::move(operation));
   late_.clear();
   for (LogLine& line : effects.log) {
@@ -613,6 +652,13 @@ size_t Client::Waiting(NodeIndex node) {
 std::vector<Outgoing> Client::TakeBatch(NodeIndex node) {
   const std::lock_guard lock(mutex_);
   return engine_.TakeBatch(node);
+}
+
+void Client::OnSent() {
+  std::unique_lock lock(mutex_);
+  if (!engine_.TakeQuestionsDue()) return;
+  lock.unlock();
+  SendGathered();
 }
 
 template <typename Event>

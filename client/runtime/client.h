@@ -8,6 +8,10 @@
 // links' flags; it is never held while bytes are built, sent or received, or
 // while a callback runs.
 //
+// Many blocking callers get their answers together, and then need a processor
+// one after the other. Their next requests gather until the last of them has
+// run, so that each server gets one message instead of many.
+//
 // A caller that has been alone for a while reads the sockets itself, so that no
 // thread is woken between the server and it. The reply thread then looks at
 // them only when it ticks, until anybody else submits something.
@@ -72,8 +76,12 @@ class SyncOperation : public Operation {
   // Before it is submitted, by the thread that will wait: Wait() then waits for
   // the sockets of `loop`, and takes what comes.
   void ReadAt(SocketLoop* loop);
+  // Before it is submitted: Finished() increments `*woken` before Wait()
+  // returns.
+  void CountIn(std::atomic<size_t>* woken) { woken_ = woken; }
 
  private:
+  std::atomic<size_t>* woken_ = nullptr;
   SocketLoop* loop_ = nullptr;
   std::thread::id reader_;
   WakeUp done_;
@@ -97,6 +105,7 @@ class Client final : public Runtime, private Link::Owner {
     std::function<std::unique_ptr<Link>(NodeIndex, const std::string& address,
                                         Link::Owner*)>
         local_link;
+    std::string own_address;  // of that server
   };
 
   static std::unique_ptr<Client> Make(kv::ClusterMap map,
@@ -239,6 +248,10 @@ class Client final : public Runtime, private Link::Owner {
   void TellEngine(Event event) ABSL_LOCKS_EXCLUDED(mutex_);
   // Does the engine's outputs.
   void Perform(Effects effects) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Keeps the effects' messages back while callers are about to add to them,
+  // and otherwise adds those that were kept.
+  void Gather(Effects* effects) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::vector<NodeIndex> EndGathering() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Effects TakeEffects() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // What nobody's callback is for; any thread may do it.
   void TellThoseThatWait(Effects* effects);
@@ -253,6 +266,7 @@ class Client final : public Runtime, private Link::Owner {
   // Link::Owner.
   size_t Waiting(NodeIndex node) override;
   std::vector<Outgoing> TakeBatch(NodeIndex node) override;
+  void OnSent() override;
   void OnConnected(NodeIndex node) override;
   void OnAnswers(NodeIndex node, std::vector<kv::Result> answers,
                  uint64_t map_epoch) override;
@@ -296,7 +310,12 @@ class Client final : public Runtime, private Link::Owner {
   // meanwhile is sent at the end of that.
   bool delivering_ ABSL_GUARDED_BY(mutex_) = false;
   bool held_ ABSL_GUARDED_BY(mutex_) = false;
-  std::atomic<bool> closing_ = false;  // set with `mutex_`
+  // Callers that have their answer, and have not run since.
+  std::atomic<size_t> woken_ = 0;
+  std::atomic<bool> gathers_ = false;  // set with `mutex_`
+  std::vector<NodeIndex> gathered_for_ ABSL_GUARDED_BY(mutex_);
+  size_t gathered_ ABSL_GUARDED_BY(mutex_) = 0;  // calls
+  std::atomic<bool> closing_ = false;            // set with `mutex_`
   std::condition_variable closes_;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;  // the thread is at its end
   // The thread waits for the next timer at most: new work must wake it.

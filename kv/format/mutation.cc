@@ -87,6 +87,7 @@ Mutation Mutate(Action action, const Options& options,
     case Action::kReadTransaction:
     case Action::kWriteBatch:
     case Action::kReadBatch:
+    case Action::kTerms:
     case Action::kWatch:
     case Action::kControl:
     case Action::kDecide:

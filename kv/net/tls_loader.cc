@@ -106,7 +106,9 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeSslContext(
   SSL_CTX_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE |
                             SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                             SSL_MODE_RELEASE_BUFFERS);
+  // One system call reads several records. An idle connection has no buffer.
   SSL_CTX_set_read_ahead(ssl, 1);
+  SSL_CTX_set_default_read_buffer_len(ssl, 128 << 10);
   // No session resumption: connections are long-lived, and a resumed session
   // lacks the peer's chain. TLS 1.2 and 1.3 have separate switches for tickets.
   SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);

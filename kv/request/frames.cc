@@ -18,6 +18,7 @@ constexpr uint8_t kRequesterSessionFlag = 4;
 constexpr uint8_t kCountFlag = 4;  // of a range, which has no session
 // A scan of one slot, a request for one group, or Takes::kText.
 constexpr uint8_t kNarrowFlag = 8;
+constexpr uint8_t kWitnessesFlag = 8;  // of a get
 constexpr uint8_t kRestoreFlag = 16;
 constexpr uint8_t kAtLeastFlag = 32;
 constexpr uint8_t kReverseFlag = 64;  // of a range
@@ -32,6 +33,8 @@ constexpr uint8_t kDetailsFlag = 16;
 constexpr uint8_t kReadFloorFlag = 32;  // only for session reads
 constexpr uint8_t kRangeFlag = 64;
 constexpr uint8_t kTypesFlag = 128;
+// Beside the code of a result: a condition follows its tag.
+constexpr uint8_t kConditionFlag = 128;
 // Beside the method of a range: a count follows its slots.
 constexpr uint8_t kCountedFlag = 128;
 
@@ -237,6 +240,7 @@ void AppendRequest(const Request& request, const Attempt& attempt,
       (scan != nullptr && scan->reverse ? kReverseFlag : 0) |
       (scan != nullptr && scan->counts ? kCountFlag : 0) |
       (request.TakesTurn() ? kTurnFlag : 0) |
+      (attempt.has_witnesses ? kWitnessesFlag : 0) |
       (attempt.requester_session ? kRequesterSessionFlag : 0)));
   if (request.restore != 0) AppendVarint(out, request.restore);
   if (request.at_least) AppendFixed64(out, *request.at_least);
@@ -266,7 +270,7 @@ void AppendRequest(const Request& request, const Attempt& attempt,
     AppendVarint(out, attempt.session);
     AppendVarint(out, attempt.sequence);
     AppendVarint(out, attempt.floor);
-  } else if (request.TakesBody()) {
+  } else if (request.TakesBody() || request.action == Action::kTerms) {
     AppendBytes(out, request.payload());
     if (!request.IsForGroup()) return;
     AppendVarint(out, request.wait_ms);
@@ -301,9 +305,12 @@ bool ReadRequest(Reader* in, Request* request, Attempt* attempt) {
   if (request->IsScan()) return ReadScan(flags, in, request);
   if (request->IsRange()) return ReadRange(flags, in, request);
   if (request->IsForGroup()) return ReadForGroup(flags, in, request);
-  if (!request->IsWrite()) {
-    return !request->TakesBody() || ReadPayload(in, request);
+  if (request->action == Action::kGet) {
+    attempt->has_witnesses = (flags & kWitnessesFlag) != 0;
+    request->has_witnesses = attempt->has_witnesses;
+    return true;
   }
+  if (!request->IsWrite()) return ReadPayload(in, request);
   if (!ReadPayload(in, request) || !in->Varint(&attempt->session) ||
       !in->Varint(&attempt->sequence) || !in->Varint(&attempt->floor)) {
     return false;
@@ -331,7 +338,8 @@ void EncodeResult(const Result& result, std::string* out,
                          : result.found;
   const bool types = result.ok() && HasTypes(result);
   out->push_back(
-      static_cast<char>(result.ok() ? 0 : Describe(result.code).wire));
+      static_cast<char>((result.ok() ? 0 : Describe(result.code).wire) |
+                        (result.condition != nullptr ? kConditionFlag : 0)));
   out->push_back(static_cast<char>(
       (found ? kFoundFlag : 0) | (result.swapped ? kSwappedFlag : 0) |
       (result.page ? kPageFlag : 0) | (result.settled ? kSettledFlag : 0) |
@@ -339,6 +347,7 @@ void EncodeResult(const Result& result, std::string* out,
       (result.read_floor != 0 ? kReadFloorFlag : 0) |
       (types ? kTypesFlag : 0)));
   AppendVarint(out, result.tag);
+  if (result.condition != nullptr) AppendBytes(out, *result.condition);
   if (!result.ok()) {
     AppendBytes(out, result.message);
     AppendBytes(out, result.leader);
@@ -387,6 +396,12 @@ bool ReadResult(Reader* in, Result* result) {
   uint8_t flags = 0;
   if (!in->Byte(&code) || !in->Byte(&flags) || !in->Varint(&result->tag)) {
     return false;
+  }
+  if ((code & kConditionFlag) != 0) {
+    absl::string_view condition;
+    if (!in->Bytes(&condition)) return false;
+    result->condition = std::make_shared<const std::string>(condition);
+    code &= ~kConditionFlag;
   }
   const bool details = (flags & kDetailsFlag) != 0;
   if (code != 0) {

@@ -26,7 +26,8 @@ struct Attempt {
   // The session belongs to `requester`, not to the server that forwards the
   // write.
   bool requester_session = false;
-  bool settles = false;  // a Redis batch goes without its value
+  bool settles = false;        // a Redis batch goes without its value
+  bool has_witnesses = false;  // replaces the field of the request
 
   bool operator==(const Attempt&) const = default;
 };

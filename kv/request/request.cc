@@ -154,6 +154,7 @@ absl::Span<const Label> AllLabels() {
   static const auto* const labels = [] {
     auto* all = new std::vector<Label>;
     for (const Action action : kActions) {
+      if (action == Action::kTerms) continue;  // it is a part of a get
       all->push_back({action, false});
       if (RowOf(action).variant_name != nullptr) all->push_back({action, true});
     }

@@ -114,6 +114,9 @@ struct Request : Step {
   bool needs_outcome = false;
   // The client may send it in one request with others (kv/request/batch.h).
   bool of_batch = false;
+  // Of a get: the leader may leave the confirmation to the client, and give a
+  // Result::condition instead (kv/request/witness.h).
+  bool has_witnesses = false;
   // Of a transaction without an extension: what it does to the reservation of
   // `holder` (kv/request/update.h). A server may ignore this.
   Extension::Reserve turn = Extension::Reserve::kNo;
@@ -207,7 +210,7 @@ struct Label {
     return RowOf(action).kind == ActionRow::Kind::kInternal;
   }
 };
-// The labels that valid requests can have.
+// The labels under which valid requests are counted.
 absl::Span<const Label> AllLabels();
 
 // Of a get, the item that was read. Of a write, the version that it got, and
@@ -261,6 +264,8 @@ struct Result : Item {
   // Of a session read: with this as `at_least`, a later read of the key returns
   // nothing older. It is set for a missing key too.
   Version read_floor = 0;
+  // An encoded ReadCondition. The result counts only once that is met.
+  std::shared_ptr<const std::string> condition;
 
   // Errors.
   std::string message;

@@ -47,6 +47,7 @@ void ForEachKey(const Request& request, Visit visit) {
       return visit(request.key, row.role, kNoStep);
     case ActionRow::Kind::kSession:
     case ActionRow::Kind::kViewHold:
+    case ActionRow::Kind::kTermQuestion:
       return;
   }
 }

@@ -138,27 +138,31 @@ enum class Action : uint8_t {
   kView = 21,
   kWriteBatch = 22,
   kReadBatch = 23,
+  kTerms = 24,
 };
 
 // The feature level of batches, and of Request::turn.
 inline constexpr uint32_t kBatchLevel = 15;
+// That of gets which their client confirms.
+inline constexpr uint32_t kWitnessLevel = 15;
 
 struct ActionRow {
   enum class Kind : uint8_t {
-    kRead,         // of one key
-    kWrite,        // of one key; kv/format/mutation.cc says what it does
-    kScan,         // of the keys with a prefix
-    kRange,        // of the keys between two bounds, in key order
-    kSession,      // opens a session in a group
-    kTransaction,  // the body is a Transaction, and the key its first key
-    kWatch,        // the body is a FeedRequest, and the key its prefix
-    kBackup,       // the body is a BackupRequest; only in frames
-    kQueue,        // the body is a QueuePlace; only in frames
-    kAwait,        // the body is an AwaitedVersion; only in frames
-    kRedisBatch,   // the value is for the Redis front end; only from servers
-    kViewHold,     // the body is a ViewHold
-    kBatch,        // as kTransaction, but not atomic (kv/request/batch.h)
-    kInternal,     // made by servers only; no front end accepts it
+    kRead,          // of one key
+    kWrite,         // of one key; kv/format/mutation.cc says what it does
+    kScan,          // of the keys with a prefix
+    kRange,         // of the keys between two bounds, in key order
+    kSession,       // opens a session in a group
+    kTransaction,   // the body is a Transaction, and the key its first key
+    kWatch,         // the body is a FeedRequest, and the key its prefix
+    kBackup,        // the body is a BackupRequest; only in frames
+    kQueue,         // the body is a QueuePlace; only in frames
+    kAwait,         // the body is an AwaitedVersion; only in frames
+    kRedisBatch,    // the value is for the Redis front end; only from servers
+    kViewHold,      // the body is a ViewHold
+    kBatch,         // as kTransaction, but not atomic (kv/request/batch.h)
+    kTermQuestion,  // the value is a TermQuestion; only in frames
+    kInternal,      // made by servers only; no front end accepts it
   };
 
   const char* name = nullptr;  // in metrics, the audit log and messages
@@ -303,6 +307,12 @@ constexpr ActionRow Describe(Action action) {
               .role = Role::kReader,
               .level = kBatchLevel,
               .variant_name = "read_batch_stale"};
+    case Action::kTerms:
+      return {.name = "terms",
+              .kind = kTermQuestion,
+              .role = Role::kReader,
+              .takes_value = true,
+              .level = kWitnessLevel};
   }
   return {};
 }

@@ -57,6 +57,8 @@ struct Operation : kv::Request {
   int64_t exact_bytes = 0;
   // Of a read that had to wait: the group's clock at its first attempt.
   std::optional<kv::Millis> read_at;
+  // Of a get that no round has confirmed: its kv::Result::condition.
+  std::shared_ptr<const std::string> condition;
   uint64_t map_epoch = UINT64_MAX;  // of the map by which it was checked
   uint64_t start_nanos = 0;         // Clock::MonotonicNanos() when it arrived
   uint64_t deadline_nanos = UINT64_MAX;  // from then on nobody waits for it

@@ -46,7 +46,7 @@ struct Settings {
   uint64_t max_uncommitted_bytes = 64 << 20;
   uint64_t entry_cache_bytes = 16 << 20;
   bool read_leases = false;
-  uint32_t gather_from = 16;  // writes in flight; 0: no write waits
+  uint32_t gather_from = 2;   // writes in flight; 0: no write waits
   uint32_t hold_back_ms = 2;  // 0: all followers are asked at once
   // snapshot: (used by log compaction)
   uint64_t snapshot_entries = 10'000;

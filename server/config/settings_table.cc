@@ -61,15 +61,16 @@ std::vector<Setting> MakeTable() {
      "Memory per group for recent entries, used to replicate them to followers."},
     {"raft", "read_leases", BoolSetting{&S::read_leases},
      "Let leaders serve reads under a lease, without contacting followers. This\n"
-     "is safe as long as no server's clock runs 25% faster than another's. Use\n"
-     "the same value on all servers. If true, gone_timeout_ticks is ignored."},
+     "is safe as long as no server's clock runs 25% faster than another's. It\n"
+     "works once most servers have it. If true, gone_timeout_ticks is ignored."},
     {"raft", "gather_from", Number(&S::gather_from, Unit::kNone, 0, 65'536),
-     "With at least this many writes in flight in a group, the leader waits up to\n"
-     "4 ms until a batch holds a third of them. 0: never wait."},
+     "With at least this many writes in flight, a leader waits for more of them\n"
+     "to share a batch: for the time of one sync, and from 16 writes on for up\n"
+     "to 4 ms. 0: never wait."},
     {"raft", "hold_back_ms", Number(&S::hold_back_ms, Unit::kMilliseconds, 0, 1000),
-     "Maximum time that a leader delays entries to batch them for followers that\n"
-     "are not needed for a majority. Leaders measure periodically and delay\n"
-     "entries only if that makes commits faster. 0: never delay."},
+     "A leader first sends entries only to the followers that a majority needs,\n"
+     "unless that makes commits slower. It asks the others after this time, or\n"
+     "after twice the usual time of a commit. 0: always ask all at once."},
 
     {"snapshot", "entries", Number(&S::snapshot_entries, Unit::kEntries, 1, 1'000'000'000),
      "Flush a group's state to disk and truncate its Raft log after this many\n"

@@ -6,10 +6,13 @@
 #include <mutex>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "kv/directory/directory.h"
 #include "kv/directory/map_epoch.h"
 #include "kv/format/records.h"
+#include "kv/request/witness.h"
 #include "raft/planted.h"
 #include "server/admission/admission.h"
 #include "server/base/gate.h"
@@ -235,7 +238,7 @@ class Host::Impl final : public Host {
     });
   }
   raft::NodeId LeaderOf(raft::GroupId group) override {
-    return LoopOf(group).LeaderOf(group);
+    return LoopOf(group).LeadershipOf(group).leader;
   }
 
  private:
@@ -249,6 +252,7 @@ class Host::Impl final : public Host {
       loop->Post([call, loop = loop.get()](Turn& turn) { call(*loop, turn); });
     }
   }
+  kv::Result ReportTerms(const Operation& question, const kv::ClusterMap& map);
   // Asks for the free space in the background.
   void WatchDisk();
   void ReportPressure();
@@ -292,17 +296,24 @@ class Host::Impl final : public Host {
 void Host::Impl::Submit(std::vector<Operation> operations) {
   const std::shared_ptr<const kv::ClusterMap> map = parts_.maps->Get();
   const Admission admission{options_, *map, directory_.levels()};
+  absl::InlinedVector<std::shared_ptr<ReplySink>, 4> answered;
   std::erase_if(operations, [&](Operation& operation) {
-    std::optional<kv::Result> rejection = admission.Validate(operation);
-    if (!rejection) {
+    std::optional<kv::Result> result = admission.Validate(operation);
+    if (!result && operation.action == kv::Action::kTerms) {
+      result = ReportTerms(operation, *map);
+    } else if (!result) {
       RouteOperation(*map, local_slots_, operation);
-      rejection = admission.ApplyRules(operation);
+      result = admission.ApplyRules(operation);
     }
-    if (!rejection) return false;
-    operation.sink->Deliver(*std::move(rejection));
-    operation.sink->Flush();
+    if (!result) return false;
+    operation.sink->Deliver(*std::move(result));
+    answered.push_back(std::move(operation.sink));
     return true;
   });
+  // Afterwards, so that reports leave with the results of gets that are quick.
+  const absl::Cleanup flush = [&answered] {
+    for (const std::shared_ptr<ReplySink>& sink : answered) sink->Flush();
+  };
   if (operations.empty()) return;
   const auto loop_of = [this](const Operation& operation) {
     return operation.group.value() % loops_.size();
@@ -321,6 +332,31 @@ void Host::Impl::Submit(std::vector<Operation> operations) {
   for (size_t i = 0; i < loops_.size(); ++i) {
     if (!by_loop[i].empty()) loops_[i]->Post(std::move(by_loop[i]));
   }
+}
+
+// It reports a term only where it would answer that leader's heartbeat.
+kv::Result Host::Impl::ReportTerms(const Operation& question,
+                                   const kv::ClusterMap& map) {
+  const auto asked = kv::DecodeFields<kv::TermQuestion>(question.value);
+  if (!asked || asked->groups.size() > kv::kMaxAskedTerms) {
+    return question.Rejection(kv::Code::kInvalidArgument,
+                              "malformed question for terms");
+  }
+  const RecoveryGuard::Rules recovery = guard_.Get();
+  kv::TermReport report{map.generation, options_.self};
+  for (const raft::GroupId group : asked->groups) {
+    const raft::SoftState state = LoopOf(group).LeadershipOf(group);
+    const bool fenced =
+        recovery != nullptr &&
+        (recovery->IsClosed(group) || guard_.Rejects(state.leader) ||
+         !recovery->Admits(group, raft::Term(), raft::Heartbeat{state.term}));
+    report.terms.push_back(fenced ? raft::Term() : state.term);
+  }
+  kv::Result result;
+  result.tag = question.tag;
+  result.label = kv::Label::Of(question);
+  result.value = kv::EncodeFields(report);
+  return result;
 }
 
 void Host::Impl::OnPeerMessages(raft::NodeId from,

@@ -78,6 +78,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
   context_.recovery = recovery;
   context_.conditions = conditions;
   context_.server_writes = writes;
+  context_.gathering = WriteGathering(options.gather_from);
   context_.fetchers = parts.fetchers ? parts.fetchers : parts.readers;
   if (parts_.disk != nullptr) context_.space = parts_.disk;
   context_.send = std::move(send);
@@ -491,37 +492,50 @@ bool Loop::LogBusy() {
 }
 
 void Loop::FinishTurn(Turn& turn) {
+  FinishTouched(turn);
+  // The groups of a loop propose together, and so share messages and syncs.
+  if (!turn.proposes || turn.cut_short || !context_.gathering.has_waiting()) {
+    return;
+  }
+  turn.touched.clear();
+  TouchWaiting(turn);
+  FinishTouched(turn);
+}
+
+void Loop::FinishTouched(Turn& turn) {
   if (turn.may_wait && !turn.touched.empty()) {
     turn.keys_each = KeysEach(options_.turn_keys, turn);
   }
   for (Replica* replica : turn.touched) {
     replica->Untouch();
     Activate(replica);
-    const raft::NodeId leader = replica->leader();
+    const raft::SoftState before = replica->soft_state();
     absl::Status status = replica->Finish(turn);
+    if (before != replica->soft_state()) {
+      PublishLeader(replica->group(), replica->soft_state());
+      if (!before.leader != !replica->leader()) {
+        leaderless_.fetch_add(before.leader ? 1 : -1,
+                              std::memory_order_relaxed);
+      }
+    }
     if (!status.ok()) {
       parts_.on_failure(status);
-      continue;
-    }
-    if (replica->BeganToWait()) waiting_.push_back(replica->group());
-    if (leader == replica->leader()) continue;
-    PublishLeader(replica->group(), replica->leader());
-    if (!leader || !replica->leader()) {
-      leaderless_.fetch_add(leader ? 1 : -1, std::memory_order_relaxed);
+    } else if (replica->BeganToWait()) {
+      waiting_.push_back(replica->group());
     }
   }
 }
 
-void Loop::PublishLeader(raft::GroupId group, raft::NodeId leader) {
+void Loop::PublishLeader(raft::GroupId group, const raft::SoftState& state) {
   const std::lock_guard lock(published_mutex_);
   leaders_.erase(group);
-  if (leader) leaders_[group] = leader;
+  if (state.leader) leaders_[group] = state;
 }
 
-raft::NodeId Loop::LeaderOf(raft::GroupId group) const {
+raft::SoftState Loop::LeadershipOf(raft::GroupId group) const {
   const std::lock_guard lock(published_mutex_);
   const auto found = leaders_.find(group);
-  return found == leaders_.end() ? raft::NodeId() : found->second;
+  return found == leaders_.end() ? raft::SoftState() : found->second;
 }
 
 void Loop::SendMessages(Turn& turn) {

@@ -115,7 +115,9 @@ class Loop {
   bool AllGroupsHaveLeader() const {
     return leaderless_.load(std::memory_order_relaxed) == 0;
   }
-  raft::NodeId LeaderOf(raft::GroupId group) const;
+  // Empty unless the replica knows a leader. A later term shows here before any
+  // message of that term leaves this server.
+  raft::SoftState LeadershipOf(raft::GroupId group) const;
   // As Host::ReadReplica().
   ReplicaValues ReadReplica(raft::GroupId group,
                             absl::Span<const absl::string_view> keys,
@@ -170,7 +172,8 @@ class Loop {
   void RemoveData(raft::GroupId group);
   bool LogBusy();
   void FinishTurn(Turn& turn);
-  void PublishLeader(raft::GroupId group, raft::NodeId leader);
+  void FinishTouched(Turn& turn);
+  void PublishLeader(raft::GroupId group, const raft::SoftState& state);
   void SendMessages(Turn& turn);
   void SubmitLog(Turn& turn);
   void StartFetches(Turn& turn);
@@ -276,7 +279,7 @@ class Loop {
   mutable std::mutex published_mutex_;  // guards these two
   absl::flat_hash_map<raft::GroupId, std::shared_ptr<const kv::StateReader>>
       machines_;
-  absl::flat_hash_map<raft::GroupId, raft::NodeId> leaders_;
+  absl::flat_hash_map<raft::GroupId, raft::SoftState> leaders_;
 };
 
 }  // namespace kv739::server

@@ -159,6 +159,7 @@ void Loop::Retire(Replica* replica, Turn& turn) {
 void Loop::HandleDurable(DurableEvent event, Turn& turn) {
   // The next write may be under way already; what was gathered goes anyway.
   turn.log_busy = false;
+  context_.gathering.Synced(turn.now_nanos);
   TouchWaiting(turn);
   for (DurableGroup& group : event.groups) {
     if (group.log_removed) {

@@ -11,8 +11,10 @@
 #include "server/membership/node_conditions.h"
 #include "server/membership/recovery_guard.h"
 #include "server/replica/large_writes.h"
+#include "server/replica/read_crowd.h"
 #include "server/replica/retry_table.h"
 #include "server/replica/snapshot/snapshot_context.h"
+#include "server/replica/write_gathering.h"
 
 namespace kv739::server {
 
@@ -24,6 +26,8 @@ struct LoopContext {
   Background* fetchers = nullptr;
   kv::SpaceLedger* space = kv::SpaceLedger::Unlimited();
   BacklogPace backlog_pace;
+  ReadCrowd read_crowd;
+  WriteGathering gathering;
   RetryTable retries;
   ServerWrites* server_writes = nullptr;
   // What this loop's leaders have proposed for clients.

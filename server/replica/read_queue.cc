@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "kv/request/request_keys.h"
 #include "raft/planted.h"
+#include "server/replica/loop_context.h"
 
 namespace kv739::server {
 namespace {
@@ -35,10 +36,36 @@ void ReadQueue::Add(Operation&& read, Turn& turn) {
         turn);
   } else if (read.stale) {
     readable_.Add(std::move(read));
-  } else {
+  } else if (!LeaveToWitnesses(read, turn)) {
     read.Enter(Phase::kConfirmation, turn.now_nanos);
     requested_.Add(std::move(read));
   }
+}
+
+bool ReadQueue::LeaveToWitnesses(Operation& read, const Turn& turn) {
+  ReadCrowd& crowd = replica_.loop->read_crowd;
+  crowd.Count(read.sink.get(), turn.now_nanos);
+  if (!read.has_witnesses || crowd.IsCrowded(turn.now_nanos)) return false;
+  const raft::Core& core = *replica_.core;
+  const std::vector<raft::NodeId>* const voters = core.ReadWitnesses();
+  if (voters == nullptr) return false;
+  const uint64_t generation = replica_.maps->Get()->generation;
+  if (condition_.term != core.term() || condition_.generation != generation ||
+      condition_voters_ != *voters) {
+    condition_voters_ = *voters;
+    condition_ = {generation, core.term(),
+                  static_cast<uint32_t>(voters->size() / 2), *voters};
+    std::erase(condition_.others, replica_.options.self);
+    encoded_condition_ =
+        std::make_shared<const std::string>(kv::EncodeFields(condition_));
+  }
+  read.condition = encoded_condition_;
+  read.Enter(Phase::kApply, turn.now_nanos);
+  if (confirmed_.empty() || confirmed_.back().first != core.commit()) {
+    confirmed_.emplace_back(core.commit(), std::vector<Operation>());
+  }
+  confirmed_.back().second.push_back(std::move(read));
+  return true;
 }
 
 void ReadQueue::StartRound(Turn& turn) {

@@ -1,5 +1,6 @@
 // A replica's reads, until its state may answer them. A linearizable read waits
 // for a round that confirms the leader, and then for the entries before it.
+// A get whose client asks the voters itself needs no round.
 #ifndef KV739_SERVER_REPLICA_READ_QUEUE_H_
 #define KV739_SERVER_REPLICA_READ_QUEUE_H_
 
@@ -9,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "kv/request/witness.h"
 #include "server/replica/operation_queue.h"
 #include "server/replica/replica_context.h"
 
@@ -42,11 +44,18 @@ class ReadQueue {
   size_t size() const;
 
  private:
+  // False if the read needs a round.
+  bool LeaveToWitnesses(Operation& read, const Turn& turn);
+
   const ReplicaContext& replica_;
+  // The last one that was given, and its encoding.
+  kv::ReadCondition condition_;
+  std::vector<raft::NodeId> condition_voters_;
+  std::shared_ptr<const std::string> encoded_condition_;
   OperationQueue requested_;  // of this turn
   raft::ReadId next_round_ = 1;
   absl::flat_hash_map<raft::ReadId, std::vector<Operation>> unconfirmed_;
-  // Confirmed, waiting for the index to be applied; ascending.
+  // Confirmed, waiting for the index to be applied.
   std::deque<std::pair<raft::Index, std::vector<Operation>>> confirmed_;
   OperationQueue readable_;  // waiting for nothing but a turn
 };

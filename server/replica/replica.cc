@@ -396,6 +396,7 @@ void Replica::AbandonAll(Turn& turn) {
   writes_.RejectWaiting("the server is stopping", turn);
   reads_.RejectAll("the server is stopping", turn);
   writes_.FailUpTo(raft::Index(UINT64_MAX), turn);
+  writes_.CountForGathering();
   while (context_.own->has_results()) context_.own->RunCallbacks();
   if (transfer_done_) {
     std::exchange(transfer_done_,
@@ -431,6 +432,7 @@ absl::Status Replica::Finish(Turn& turn) {
       reads_.StartRound(turn);
     }
   } while (core_->HasReady() || context_.own->has_results());
+  writes_.CountForGathering();
   log_hold_.Set(0);
   if (!apply_behind_ && !apply_fetches_) behind_ticks_ = 0;
   reads_.Release(writes_.expiry().next(), turn);

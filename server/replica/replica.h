@@ -58,6 +58,7 @@ class Replica {
   bool vacant() const { return !machine_->applied().index; }
   ReplicaSnapshots& snapshots() { return *snapshots_; }
   raft::NodeId leader() const { return soft_.leader; }
+  const raft::SoftState& soft_state() const { return soft_; }
   bool IsLeader() const { return core_->IsLeader(); }
 
   // ---- inputs; Finish() carries out what follows from them ----

@@ -23,6 +23,7 @@ void Turn::Answer(Operation& operation, kv::Result reply) {
     return std::exchange(operation.sink, nullptr)->Deliver(std::move(reply));
   }
   reply.label = kv::Label::Of(operation);
+  reply.condition = std::move(operation.condition);
   if (kv::MayHaveRoots(reply) && operation.extension == nullptr) [[unlikely]] {
     kv::HideRoots(reply.label.IsRead(), &reply);
   }

@@ -72,7 +72,7 @@ struct HostOptions {
   FeedOptions feed;
   // Writes of a group in flight from which on they wait for others
   // (WriteGathering); 0: never.
-  uint32_t gather_from = 16;
+  uint32_t gather_from = 2;
   // Proposals of one group whose answers are due.
   uint32_t max_pending_proposals = 65536;
   // Any key may have to come from the disk, while heartbeats wait. So the

@@ -74,6 +74,8 @@ struct Turn {
   // A log write is under way that ends after this turn: what is proposed now
   // could not begin to be durable before.
   bool log_busy = false;
+  // The wait of gathered writes is over, in all groups of the loop.
+  bool proposes = false;
   // Something may wait, writes for others or entries for followers; somebody
   // sees to it that there is a turn at `wake_at` then (0: no need).
   bool may_wait = false;

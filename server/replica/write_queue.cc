@@ -153,12 +153,12 @@ bool WriteQueue::MayGather(Turn& turn) {
   }
   if (bytes > kMaxGatheredBytes) return false;
   if (turn.log_busy) return true;
-  if (!turn.may_wait || replica_.options.gather_from == 0 ||
-      !gathered_.Waits(requested_.size(), in_flight_.size(), turn.now_nanos)) {
-    return false;
-  }
-  turn.WakeAt(gathered_.wait_ends());
-  return true;
+  if (!turn.may_wait || turn.proposes) return false;
+  CountForGathering();
+  WriteGathering& gathering = replica_.loop->gathering;
+  turn.proposes = !gathering.Waits(turn.now_nanos);
+  if (!turn.proposes) turn.WakeAt(gathering.wait_ends());
+  return !turn.proposes;
 }
 
 absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
@@ -303,7 +303,7 @@ void WriteQueue::Propose(Turn& turn) {
   }
   in_flight_.back().mark = backlog_.Begin();
   if (requested_.empty()) NoteWait(Phase::kQueue, turn.now_nanos);
-  gathered_.Proposed(writes.size(), turn.now_nanos);
+  replica_.loop->gathering.Proposed(writes.size(), turn.now_nanos);
 }
 
 absl::StatusOr<raft::LogPosition> WriteQueue::ProposeNow(kv::Command command) {

@@ -50,8 +50,7 @@ class WriteQueue {
       : replica_(*replica),
         expiry_(replica),
         backlog_(replica),
-        credit_(replica),
-        gathered_(replica->options.gather_from) {
+        credit_(replica) {
     ObserveVersions();
   }
 
@@ -83,7 +82,15 @@ class WriteQueue {
     credit_.OnApplied(entry_bytes);
     credit_returned_ = true;
   }
-  void OnBatchAnswered(const Turn& turn) { gathered_.Answered(turn.now_nanos); }
+  void OnBatchAnswered(const Turn& turn) {
+    CountForGathering();
+    replica_.loop->gathering.Answered(turn.now_nanos);
+  }
+  // Brings this queue's part of the loop's totals up to date.
+  void CountForGathering() {
+    const WriteGathering::Writes now = {requested_.size(), in_flight_.size()};
+    replica_.loop->gathering.Replace(std::exchange(counted_, now), now);
+  }
   // The outcome of the writes in flight up to `index` will not be known.
   void FailUpTo(raft::Index index, Turn& turn);
   void RejectWaiting(const std::string& why, Turn& turn);
@@ -184,7 +191,7 @@ class WriteQueue {
   bool checks_results_ = false;     // all servers know kv::Command::takes
   uint64_t enqueued_ = 0;
   std::optional<uint64_t> pause_ends_nanos_;
-  WriteGathering gathered_;
+  WriteGathering::Writes counted_;
   kv::HybridClock versions_;
   OldValues old_values_;
   SessionNumbers session_numbers_;

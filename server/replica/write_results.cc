@@ -251,7 +251,6 @@ void WriteQueue::OnPersisted(raft::Index index, const Turn& turn) {
 // the writes in flight; their clients retry in their sessions.
 void WriteQueue::OnDeposed(Turn& turn) {
   FailUpTo(raft::Index(UINT64_MAX), turn);
-  gathered_.Reset();
   backlog_.OnDeposed();
   credit_.OnDeposed();
   wait_ = Phase::kQueue;

@@ -228,6 +228,7 @@ std::unique_ptr<client::Client> EmbeddedClientImpl::MakeClient(
   }
   options.security.tls = options_.access->tls();
   options.security.prefer = options_.access->mode() == TlsMode::kAllow;
+  options.own_address = options_.self;
   options.local_link =
       [this](client::NodeIndex node, const std::string& address,
              client::Link::Owner* owner) -> std::unique_ptr<client::Link> {

@@ -61,6 +61,7 @@ class LocalConnection final
     if (!gate_.Enter()) return false;
     if (!std::exchange(connected_, true)) owner_->OnConnected(node_);
     const std::vector<client::Outgoing> batch = owner_->TakeBatch(node_);
+    if (!batch.empty()) owner_->OnSent();
     gate_.Leave();
     if (batch.empty()) return false;
     const uint64_t now = Clock::Real()->MonotonicNanos();
@@ -76,6 +77,7 @@ class LocalConnection final
       }
       if (out.settles) operation.value.clear();
       operation.tag = out.tag;
+      operation.has_witnesses = out.has_witnesses;
       operation.sink = shared_from_this();
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;

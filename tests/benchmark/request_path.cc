@@ -294,6 +294,7 @@ class Cluster final : public redis::Backend {
         network_.servers[map_.nodes[node].id]->OnRequests(payload);
       });
     }
+    if (!effects.send.empty()) Perform();
   }
   void OnResults(raft::NodeId from, absl::string_view payload) {
     std::vector<kv::Result> results;

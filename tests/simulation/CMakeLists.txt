@@ -25,7 +25,7 @@ set(workload_sources machine/sim_buffered_store.cc machine/sim_frames.cc checks/
 add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
   checks/sim_checks.cc machine/sim_clients.cc faults/sim_damage.cc faults/sim_damaged_store.cc faults/sim_disk_copy.cc
   checks/sim_keys.cc machine/sim_log.cc checks/sim_log_follower.cc checks/sim_model.cc machine/sim_net.cc machine/sim_process.cc
-  machine/sim_server.cc checks/sim_shadow.cc checks/sim_slots.cc machine/sim_start.cc machine/sim_store.cc machine/sim_streams.cc checks/sim_watch_trace.cc
+  machine/sim_server.cc checks/sim_shadow.cc checks/sim_slots.cc machine/sim_start.cc machine/sim_store.cc machine/sim_streams.cc checks/sim_watch_trace.cc checks/sim_witnesses.cc
   machine/sim_server_start.cc world.cc workloads/world_applications.cc
   faults/world_elections.cc checks/world_endings.cc faults/world_faults.cc faults/world_growth.cc workloads/world_heavy_writer.cc
   faults/world_losses.cc faults/world_lost_servers.cc faults/world_moves.cc world_profile.cc world_queue.cc

@@ -115,6 +115,7 @@ SimClient::~SimClient() { DropEngine(); }
 void SimClient::DropEngine() {
   if (engine_ != nullptr) engine_->Close();
   engine_.reset();
+  witnesses_ = {};
 }
 
 client::Instant SimClient::Now() const {
@@ -347,6 +348,7 @@ void SimClient::Submit(int worker, kv::Request request,
   call->deadline = Now() + static_cast<client::Instant>(kTimeout / 1000);
   workers_[worker] = {call, std::move(operation)};
   ++under_way_;
+  witnesses_.OnBegin(*call);
   if (engine_->Submit(call, Now()) != KV739_OK) call->Finished();
   Pump();
 }
@@ -408,6 +410,7 @@ void SimClient::Execute(kv::Request request, Sent sent, Done done,
   if (timeout == 0) timeout = kTimeout + call->request.wait_ms * kMillisecond;
   call->deadline = Now() + static_cast<client::Instant>(timeout / 1000);
   foreign_[call->number()] = call;
+  witnesses_.OnBegin(*call);
   if (engine_->Submit(call, Now()) != KV739_OK) call->Finished();
   Pump();
 }
@@ -456,7 +459,15 @@ void SimClient::Pump() {
       if (!Connect(node)) After(kMillisecond, [this, node] { Broken(node); });
     }
     if (effects.fetch_map) FetchMap(*effects.fetch_map);
-    for (const auto& operation : effects.done) operation->Finished();
+    for (const auto& operation : effects.done) {
+      if (!witnesses_.OnEnd(*operation)) {
+        world_->checks().Fail(
+            absl::StrCat("P56 client ", number_, " accepts a get of ",
+                         operation->request.key,
+                         " that no majority has confirmed since it began"));
+      }
+      operation->Finished();
+    }
   }
   pumping_ = false;
   if (engine_ != nullptr && !ticking_ && engine_->HasTimers()) {
@@ -513,6 +524,7 @@ bool SimClient::Connect(client::NodeIndex node) {
       node,
       kv::IdentityOf(stranger != nullptr ? *stranger : *server->maps()->Get()),
       Now());
+  engine_->OnConnected(node);
   return true;
 }
 
@@ -538,6 +550,8 @@ void SimClient::SendTo(client::NodeIndex node) {
       const kv::Request& request = out.operation->request;
       server::Operation operation{request};
       operation.tag = out.tag;
+      operation.has_witnesses = out.has_witnesses;
+      witnesses_.OnSent(out);
       operation.session = out.identity.session;
       operation.sequence = out.identity.sequence;
       operation.floor = out.floor;
@@ -581,10 +595,12 @@ void SimClient::SendTo(client::NodeIndex node) {
             return;
           }
           server->Deliver(
-              [server, to = AnswerTo{number_, life, node},
+              [this, server, to = AnswerTo{number_, life, node},
                operations = std::move(operations)]() mutable {
                 const auto sink = std::make_shared<Sink>(server, to);
                 for (server::Operation& operation : operations) {
+                  if (to.life == life_)
+                    witnesses_.OnHandled(operation.tag, server->seen());
                   operation.sink = sink;
                   operation.start_nanos = server->clock().MonotonicNanos();
                 }
@@ -599,6 +615,11 @@ void SimClient::SendTo(client::NodeIndex node) {
 void SimClient::Answered(int server, const AnswerTo& to,
                          std::vector<kv::Result> answers, uint64_t epoch) {
   if (to.life != life_) return;
+  const SimServer& from = *world_->servers()[server];
+  for (const kv::Result& answer : answers) {
+    if (from.running()) witnesses_.OnHandled(answer.tag, from.seen());
+    witnesses_.OnAnswer(answer, from.id());
+  }
   if (!world_->calm() && random_.Chance(world_->profile().client_loss, 1000)) {
     return;
   }

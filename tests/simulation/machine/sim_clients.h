@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "client/engine/engine.h"
+#include "tests/simulation/checks/sim_witnesses.h"
 #include "tests/simulation/machine/sim_server.h"
 #include "tests/simulation/world_queue.h"
 #include "tests/support/history/history.h"
@@ -133,6 +134,7 @@ class SimClient {
   std::vector<std::string> to_read_;
   std::map<std::string, std::deque<Known>> known_;  // by key, newest last
   std::vector<test::Operation> history_;
+  WitnessCheck witnesses_;
 };
 
 // Tells the writes of a batch apart, which share a sequence number.

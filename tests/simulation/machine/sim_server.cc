@@ -101,6 +101,10 @@ const SeenReplica* SimServer::Seen(raft::GroupId group) const {
   return it == process_->seen.end() ? nullptr : &it->second;
 }
 
+const std::map<raft::GroupId, SeenReplica>& SimServer::seen() const {
+  return process_->seen;
+}
+
 void SimServer::Note(const char* what, uint64_t a, uint64_t b) {
   world_->journal().Note(what, index_, a, b);
 }

@@ -110,6 +110,7 @@ class SimServer {
   }
   const ShadowLog* DurableLog(raft::GroupId group) const;
   const SeenReplica* Seen(raft::GroupId group) const;
+  const std::map<raft::GroupId, SeenReplica>& seen() const;  // while it runs
   // What it says that it knows.
   uint32_t feature_level() const {
     return old_ ? kv::kOldestLevel : kv::kFeatureLevel;

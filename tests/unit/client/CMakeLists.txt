@@ -8,7 +8,7 @@ target_link_libraries(kv739_fake_server PUBLIC kv739_proto kv739_common)
 kv739_tests(client_parts_tests PREFIX client_
   TESTS engine/routing_test.cc engine/session_test.cc engine/timer_wheel_test.cc runtime/wake_up_test.cc engine/engine_test.cc engine/engine_map_test.cc
     engine/engine_random_test.cc coordination/lock_test.cc runtime/now_test.cc engine/range_and_token_test.cc engine/server_health_test.cc
-    engine/first_call_test.cc
+    engine/first_call_test.cc engine/engine_witness_test.cc
   OPTIMIZED engine/engine_random_test.cc
   COVERS client/
   LIBS kv739_client_full LABELS unit)

@@ -77,7 +77,7 @@ class HoldingBackTest : public ::testing::Test {
   }
   // Those who are held back get all that there is.
   void Catch() {
-    const std::set<uint64_t> asked = Asked(Pass(kHold));
+    const std::set<uint64_t> asked = Asked(core.Ticks(1));
     Acknowledge(asked);
     EXPECT_EQ(core->HeldBackUntil(), 0u);
   }
@@ -95,12 +95,11 @@ std::set<uint64_t> Others(const std::set<uint64_t>& asked) {
 TEST_F(HoldingBackTest, AMajorityCommitsAndTheOthersShareAMessage) {
   const std::set<uint64_t> few = AskFew();
   Catch();
-  const uint64_t since = now_;
   const Index before = core->last_index();
   for (int n = 0; n < 3; ++n) EXPECT_EQ(Batch(), few);
-  EXPECT_EQ(core->HeldBackUntil(), since + kHold);
-  EXPECT_TRUE(Pass(since + kHold - now_ - 1).empty());
-  const auto sent = Pass(1);
+  EXPECT_EQ(core->HeldBackUntil(), 0u) << "nothing waits for the others";
+  EXPECT_TRUE(Pass(5 * kHold).empty());
+  const auto sent = core.Ticks(1);
   EXPECT_EQ(Asked(sent), Others(few));
   for (const AppendEntries& m : Of<AppendEntries>(sent)) {
     EXPECT_EQ(m.previous.index, before);
@@ -110,11 +109,15 @@ TEST_F(HoldingBackTest, AMajorityCommitsAndTheOthersShareAMessage) {
   EXPECT_EQ(core->HeldBackUntil(), 0u);
 }
 
-TEST_F(HoldingBackTest, ATickSendsToo) {
+TEST_F(HoldingBackTest, EntriesThatAreNotCommittedWaitOnlyForTheSetTime) {
   const std::set<uint64_t> few = AskFew();
   Catch();
   Batch();
-  EXPECT_EQ(Asked(core.Ticks(1)), Others(few));
+  Pass(3 * kHold);
+  EXPECT_EQ(Propose(), few);
+  EXPECT_EQ(core->HeldBackUntil(), now_ + kHold);
+  EXPECT_TRUE(Pass(kHold - 1).empty());
+  EXPECT_EQ(Asked(Pass(1)), Others(few));
 }
 
 // The entries reach the others in time, and the next ones go to those who

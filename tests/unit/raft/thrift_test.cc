@@ -70,25 +70,25 @@ class ThriftTest : public ::testing::Test {
 
 constexpr int kTrial = Thrift::kTurn + Thrift::kSettling;
 
-TEST_F(ThriftTest, AsksAllUntilATrialSaysOtherwise) {
-  EXPECT_FALSE(thrift_.asks_few());
-  EXPECT_EQ(Run(kTrial, [](bool) { return 1000; }), 0);
-  EXPECT_TRUE(thrift_.asks_few());
-  EXPECT_EQ(Run(kTrial, [](bool) { return 1000; }), kTrial);
-  EXPECT_EQ(Run(kTrial, [](bool) { return 1000; }), 0);
-  EXPECT_FALSE(thrift_.asks_few()) << "no gain, no change";
+TEST_F(ThriftTest, AsksFewUntilATrialSaysOtherwise) {
+  const auto same = [](bool) { return 1000; };
+  constexpr int kBefore = Thrift::kMinRest + kTrial;
+  EXPECT_EQ(Run(kBefore, same), kBefore);
+  EXPECT_EQ(Run(kTrial, same), 0);
+  EXPECT_EQ(Run(kTrial, same), kTrial);
+  EXPECT_TRUE(thrift_.asks_few()) << "no gain, no change";
 }
 
-TEST_F(ThriftTest, KeepsTheFasterWay) {
-  const auto few_is_faster = [](bool few) { return few ? 900 : 1000; };
-  Run(3 * kTrial, few_is_faster);
-  EXPECT_TRUE(thrift_.asks_few());
-  EXPECT_GT(Run(20'000, few_is_faster), 19'000);
+TEST_F(ThriftTest, AsksAllOnlyWhileThatIsClearlyFaster) {
+  const auto a_little = [](bool few) { return few ? 1000 : 900; };
+  EXPECT_GT(Run(20'000, a_little), 19'000);
 
-  const auto all_is_faster = [](bool few) { return few ? 1000 : 900; };
-  Run(2 * static_cast<int>(Thrift::kMaxRest), all_is_faster);
-  EXPECT_FALSE(thrift_.asks_few());
-  EXPECT_LT(Run(20'000, all_is_faster), 1'000);
+  const auto clearly = [](bool few) { return few ? 1000 : 700; };
+  Run(2 * static_cast<int>(Thrift::kMaxRest), clearly);
+  EXPECT_LT(Run(20'000, clearly), 1'000);
+
+  Run(2 * static_cast<int>(Thrift::kMaxRest), a_little);
+  EXPECT_GT(Run(20'000, a_little), 19'000);
 }
 
 TEST_F(ThriftTest, TriesSeldomWhereItIsInVain) {
@@ -102,30 +102,31 @@ TEST_F(ThriftTest, TriesSeldomWhereItIsInVain) {
 TEST_F(ThriftTest, DriftAndStallsDoNotDecide) {
   int batches = 0;
   Run(10 * kTrial, [&](bool) { return 1000 + 10 * batches++; });
-  EXPECT_FALSE(thrift_.asks_few());
+  EXPECT_TRUE(thrift_.asks_few());
   Run(3 * static_cast<int>(Thrift::kMaxRest), [&](bool) {
     return ++batches % 150 == 0 ? 1'000'000 : 1000;  // stalls at some turn
   });
-  EXPECT_FALSE(thrift_.asks_few());
+  EXPECT_TRUE(thrift_.asks_few());
 }
 
 // The first entry of a leader may be there before any time has passed.
 TEST_F(ThriftTest, BatchesThatTookNoTimeAreNoMeasureForTheOthers) {
   Run(1, [](bool) { return 0; });
-  Run(3 * kTrial, [](bool few) { return few ? 900'000 : 1'000'000; });
-  EXPECT_TRUE(thrift_.asks_few());
+  Run(Thrift::kMinRest + 3 * kTrial,
+      [](bool few) { return few ? 1'000'000 : 700'000; });
+  EXPECT_FALSE(thrift_.asks_few());
 }
 
 TEST_F(ThriftTest, BatchesThatOverlapAreTimedOneAtATime) {
-  for (int i = 0; i < 3 * kTrial; ++i) {
-    const uint64_t nanos = thrift_.asks_few() ? 900 : 1000;
+  for (int i = 0; i < static_cast<int>(Thrift::kMinRest) + 3 * kTrial; ++i) {
+    const uint64_t nanos = thrift_.asks_few() ? 1000 : 700;
     thrift_.Proposed(index_ + 1, now_);
     thrift_.Proposed(index_ + 2, now_ + 500);
     thrift_.Proposed(index_ + 2, now_ + 600);  // nothing new
     index_ = index_ + 2;
     thrift_.Committed(index_, now_ += nanos);
   }
-  EXPECT_TRUE(thrift_.asks_few());
+  EXPECT_FALSE(thrift_.asks_few());
 }
 
 }  // namespace

@@ -14,8 +14,22 @@ namespace {
 constexpr uint64_t kMicro = 1'000;
 constexpr uint64_t kMilli = 1'000'000;
 
+// Takes the totals with each question, and keeps them out of the tests.
+class Gathering : public WriteGathering {
+ public:
+  using WriteGathering::WriteGathering;
+  bool Waits(size_t waiting, size_t under_way, uint64_t now) {
+    const Writes writes = {waiting, under_way};
+    Replace(std::exchange(writes_, writes), writes);
+    return WriteGathering::Waits(now);
+  }
+
+ private:
+  Writes writes_;
+};
+
 // Batches of `count` writes, `every` apart, none left behind.
-uint64_t Steady(WriteGathering* gathering, size_t count, uint64_t every,
+uint64_t Steady(Gathering* gathering, size_t count, uint64_t every,
                 uint64_t now) {
   for (int i = 0; i < 50; ++i) {
     EXPECT_FALSE(gathering->Waits(count, 0, now));
@@ -26,7 +40,7 @@ uint64_t Steady(WriteGathering* gathering, size_t count, uint64_t every,
 }
 
 TEST(WriteGathering, NothingWaitsWhereFewAreInFlight) {
-  WriteGathering gathering(16);
+  Gathering gathering(16);
   uint64_t now = kMilli;
   for (size_t under_way = 0; under_way < 15; ++under_way) {
     EXPECT_FALSE(gathering.Waits(1, under_way, now += kMicro));
@@ -35,7 +49,7 @@ TEST(WriteGathering, NothingWaitsWhereFewAreInFlight) {
 }
 
 TEST(WriteGathering, WaitsForItsShareOfWhatIsInFlight) {
-  WriteGathering gathering(16);
+  Gathering gathering(16);
   const uint64_t now = Steady(&gathering, 60, 600 * kMicro, kMilli);
   EXPECT_FALSE(gathering.Waits(60, 0, now));
   EXPECT_EQ(gathering.expected(), 60u);
@@ -46,7 +60,7 @@ TEST(WriteGathering, WaitsForItsShareOfWhatIsInFlight) {
 
 // They come 10 us apart: 20 of 60 within 200 us, and twice that is waited.
 TEST(WriteGathering, WaitsTwiceAsLongAsTheyNeedToCome) {
-  WriteGathering gathering(16);
+  Gathering gathering(16);
   uint64_t now = Steady(&gathering, 60, 600 * kMicro, kMilli);
   EXPECT_TRUE(gathering.Waits(1, 0, now));
   EXPECT_GT(gathering.wait_ends(), now + 300 * kMicro);
@@ -62,7 +76,7 @@ TEST(WriteGathering, WaitsTwiceAsLongAsTheyNeedToCome) {
 }
 
 TEST(WriteGathering, NeverWaitsLongerThanTheLimit) {
-  WriteGathering gathering(16);
+  Gathering gathering(16);
   uint64_t now = Steady(&gathering, 60, 3 * kMilli, kMilli);
   EXPECT_FALSE(gathering.Waits(3000, 0, now));
   EXPECT_TRUE(gathering.Waits(1, 0, now));
@@ -70,20 +84,37 @@ TEST(WriteGathering, NeverWaitsLongerThanTheLimit) {
 }
 
 TEST(WriteGathering, AfterAPauseNobodyIsWaitedFor) {
-  WriteGathering gathering(16);
+  Gathering gathering(16);
   uint64_t now = Steady(&gathering, 60, kMilli, kMilli);
   EXPECT_FALSE(gathering.Waits(1, 0, now + WriteGathering::kMaxWait + 1));
   // Not so while something is under way: its answers will bring more.
-  WriteGathering other(16);
+  Gathering other(16);
   now = Steady(&other, 60, kMilli, kMilli);
   EXPECT_TRUE(other.Waits(1, 1, now + WriteGathering::kMaxWait + 1));
 }
 
-TEST(WriteGathering, OfAFormerTermNothingIsLeft) {
-  WriteGathering gathering(16);
-  const uint64_t now = Steady(&gathering, 60, kMilli, kMilli);
-  gathering.Reset();
-  EXPECT_FALSE(gathering.Waits(1, 0, now));
+TEST(WriteGathering, FewWritersWaitForEachOtherAsLongAsASyncTakes) {
+  constexpr uint64_t kSync = 200 * kMicro;
+  Gathering gathering(2);
+  uint64_t now = kMilli;
+  for (int i = 0; i < 100; ++i, now += kMilli) {
+    EXPECT_FALSE(gathering.Waits(8, 0, now));
+    gathering.Proposed(8, now);
+    gathering.Synced(now + kSync);
+  }
+  EXPECT_TRUE(gathering.Waits(1, 0, now));
+  EXPECT_NEAR(gathering.wait_ends(), now + kSync, kMicro);
+  EXPECT_FALSE(gathering.Waits(1, 0, now + kSync));
+  gathering.Proposed(1, now + kSync);
+  EXPECT_FALSE(gathering.Waits(1, 0, now + kMilli)) << "a lone writer";
+}
+
+TEST(WriteGathering, TheWritesOfAllGroupsCountTogether) {
+  Gathering gathering(16);
+  const uint64_t now = Steady(&gathering, 60, 600 * kMicro, kMilli);
+  EXPECT_TRUE(gathering.Waits(12, 0, now));
+  gathering.Replace({}, {.waiting = 12});
+  EXPECT_FALSE(gathering.Waits(12, 0, now));
 }
 
 // A leader whose batches take `kTakes`, and clients of whom each comes back
@@ -95,7 +126,7 @@ struct Outcome {
 Outcome ClosedLoop(size_t clients, size_t from) {
   constexpr uint64_t kTakes = 600 * kMicro;
   constexpr uint64_t kApart = 12 * kMicro;
-  WriteGathering gathering(from);
+  Gathering gathering(from);
   std::deque<uint64_t> coming;                                     // when
   std::deque<std::pair<uint64_t, std::vector<uint64_t>>> batches;  // until
   std::vector<uint64_t> waiting;
@@ -141,7 +172,7 @@ TEST(WriteGathering, ClientsThatComeBackOneByOneShareBatches) {
 
 // Whoever comes at random is not kept by more than a part of what it takes.
 TEST(WriteGathering, ASteadyStreamWaitsLittle) {
-  WriteGathering gathering(16);
+  Gathering gathering(16);
   constexpr uint64_t kEvery = 20 * kMicro, kTakes = 600 * kMicro;
   std::deque<std::pair<uint64_t, size_t>> batches;
   size_t waiting = 0, under_way = 0;
