@@ -99,6 +99,8 @@ void Engine::AskForHellos(raft::GroupId group) {
   if (asked_.empty() && votes) {
     vote_began_ = now_;
     vote_step_at_ = now_ + vote_time_ / kVoteSteps;
+    // Slots may have moved, so the map is fetched beside the first request.
+    if (router_.map().groups.size() > 1) map_fetcher_.Want();
   }
   const auto ask = [this](NodeIndex node) {
     const bool enough =
