@@ -148,6 +148,12 @@ Version KeyWriter::TakeVersions(Version stamp, uint64_t count) {
   return first;
 }
 
+void KeyWriter::RaiseLastVersion(Version least) {
+  if (least > meta_.last_version)
+    SetLastVersion(least, least, /*stamped=*/false);
+  last_removed_ = meta_.last_version;
+}
+
 void KeyWriter::SetLastVersion(Version first, Version last, bool stamped) {
   // A term's first entry has no command, so the applied term is the current
   // one.
@@ -171,7 +177,7 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
       batch_->Delete(ExpiryKey(group_, item->slot(), old.expiry, item->key()));
     }
     if (IsCollection(old.type)) NoteCollection(item->key(), old, {});
-    if (!KV739_PLANTED(C7_delete_not_done)) item->Remove();
+    if (!KV739_PLANTED(C7_delete_not_done)) Remove(item);
     if (KV739_PLANTED(H1_deletes_not_in_changes)) return;
     return Record(
         *item, write.serial,
@@ -237,10 +243,16 @@ void KeyWriter::Store(Item* item, bool read, const Write& write,
          true);
 }
 
+void KeyWriter::Remove(Item* item) {
+  item->Remove();
+  if (!KV739_PLANTED(X6_read_misses_a_removal))
+    last_removed_ = meta_.last_version;
+}
+
 void KeyWriter::RemoveExpired(Item* item, Version stamp) {
   const Version serial = TakeVersions(stamp);
   NoteCollection(item->key(), item->stored(), {});
-  item->Remove();
+  Remove(item);
   index_.Set(item->key(), {});
   ++expired_keys_;
   Record(*item, serial, {{.version = serial}, FeedEvent::Kind::kExpired},
@@ -286,7 +298,7 @@ absl::Status KeyWriter::CollectPage(
     return absl::OkStatus();
   }
   const Version serial = TakeVersions(stamp);
-  page->Remove();
+  Remove(page);
   Record(*page, serial, {{.version = serial}, FeedEvent::Kind::kDelete}, true);
   return absl::OkStatus();
 }

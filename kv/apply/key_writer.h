@@ -91,6 +91,8 @@ class KeyWriter {
   uint64_t expired_keys() const { return expired_keys_; }
   // No touch after this serial has made a key expire sooner.
   Version last_shortened() const { return last_shortened_; }
+  // No key was removed after this serial, here or while its slot was elsewhere.
+  Version last_removed() const { return last_removed_; }
   NewExpiries TakeNewExpiries() { return std::exchange(new_expiries_, {}); }
 
   // Null: they are not wanted.
@@ -100,12 +102,10 @@ class KeyWriter {
 
   void SetClock(Millis now, raft::Index index);
   // The state was replaced, or a batch was rolled back.
-  void ForgetTouches() { last_shortened_ = meta_.last_version; }
+  void ForgetHistory() { last_shortened_ = last_removed_ = meta_.last_version; }
   void NoteImportedExpiries() { clock_.has_expiries = true; }
-  void RaiseLastVersion(Version least) {
-    if (least > meta_.last_version)
-      SetLastVersion(least, least, /*stamped=*/false);
-  }
+  // The versions up to `least` may have been used in another group.
+  void RaiseLastVersion(Version least);
   void Apply(const RaiseFloor& floor);
   void Apply(const RaiseGroupLevel& raise);
   absl::Status Apply(const SweepExpiries& sweep);
@@ -167,6 +167,8 @@ class KeyWriter {
   // The versions from `first` to `last` are new. `stamped`: they are not below
   // the leader's date.
   void SetLastVersion(Version first, Version last, bool stamped);
+  // Follows the TakeVersions() of the removal.
+  void Remove(Item* item);
   void Record(const Item& item, Version serial, FeedEvent event,
               bool has_event);
   void NoteExpiry(Slot slot, Millis expiry);
@@ -195,6 +197,7 @@ class KeyWriter {
   uint64_t map_floor_before_ = 0;
   uint64_t level_ = 0;
   uint64_t level_before_ = 0;
+  Version last_removed_ = 0;
 };
 
 }  // namespace kv739::kv

@@ -88,7 +88,7 @@ class StateMachineImpl : public StateMachine {
     transactions_ = std::move(transactions);
     has_pieces_ = transactions_->piece_bytes() > 0;
     meta_ = *meta;
-    keys_.ForgetTouches();
+    keys_.ForgetHistory();
     if (KV739_PLANTED(C3_version_not_restored)) meta_.last_version = 0;
     configuration_ = *std::move(configuration);
     sessions_ = std::move(sessions);
@@ -149,7 +149,7 @@ class StateMachineImpl : public StateMachine {
       transactions_->Rollback();
       meta_ = meta_before;
       if (slots_before_skip_ != nullptr) slots_ = slots_before_skip_;
-      keys_.ForgetTouches();
+      keys_.ForgetHistory();
       if (results != nullptr) results->resize(results_before);
     }
     new_configuration_ = false;
@@ -193,7 +193,7 @@ class StateMachineImpl : public StateMachine {
                                 const ReadTime& time) const override {
     absl::StatusOr<PartRead> read =
         ReadPart({*engine_, group_, slots_.get(), transactions_->intents(),
-                  clock().now, meta_.last_version},
+                  clock().now, keys_.last_removed()},
                  part, time);
     // Two touches can restore an expiry, and they keep the version.
     if (read.ok()) read->digest += keys_.last_shortened();

@@ -63,13 +63,14 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
       read.outcome = TooMuchData();
       return read;
     }
-    if (visibility == Visibility::kExpired) *value = {};
-    states[n] = {*value, now};
-    // A missing key may have been created and deleted meanwhile.
+    // A missing key may have been created and removed meanwhile.
     const Version version =
-        value->exists() ? value->version : state.last_version;
-    read.digest +=
-        HashValue(key, {version, value->exists() ? "1" : "", value->expiry});
+        value->exists() ? value->version : state.last_removed;
+    const bool expired = visibility == Visibility::kExpired;
+    const char* const kind = expired ? "2" : value->exists() ? "1" : "";
+    read.digest += HashValue(key, {version, kind, value->expiry});
+    if (expired) *value = {};
+    states[n] = {*value, now};
   }
   std::string joined;
   size_t joined_bytes = 0;

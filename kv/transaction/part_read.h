@@ -48,7 +48,7 @@ struct AppliedState {
   const SlotTable* slots;  // may be null
   const Intents& intents;
   Millis clock;
-  Version last_version;
+  Version last_removed;  // no key was removed after this version
 };
 absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
                                   const Transaction& part,

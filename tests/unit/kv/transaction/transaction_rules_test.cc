@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -85,6 +86,50 @@ TEST_F(TransactionRulesTest, TwoReadsDifferIfAnExpiryChangedAndCameBack) {
   Touch(Option::kTtl, 1000);
   Touch(Option::kPersist, 0);
   EXPECT_NE(Witness(), before);
+}
+
+// Otherwise a read across busy groups would always need a two-phase commit.
+TEST_F(TransactionRulesTest, TwoReadsOfAMissingKeyAgreeAcrossOtherWrites) {
+  const uint64_t before = Witness();
+  const Request put{{Action::kPut, "other", "v"}};
+  Apply(CommandOf(put, 0));
+  EXPECT_EQ(Witness(), before);
+}
+
+TEST_F(TransactionRulesTest, TwoReadsDifferIfAKeyCameAndWent) {
+  std::set<uint64_t> seen = {Witness()};
+  const auto is_new = [&] { return seen.insert(Witness()).second; };
+  const auto control = [this](const Control& what, Millis now) {
+    const Request request{{Action::kControl, "", EncodeControl(what)}};
+    Command command = CommandOf(request, 0);
+    command.now = now;
+    Apply(command);
+  };
+  const Request put{{Action::kPut, "k", "v"}};
+  const Request remove{{Action::kDelete, "k"}};
+  Apply(CommandOf(put, 0));
+  Apply(CommandOf(remove, 0));
+  EXPECT_TRUE(is_new()) << "deleted";
+
+  Apply(CommandOf(put, 0));
+  Apply(CommandOf(remove, 0));
+  machine_.reset();
+  machine_ = *StateMachine::Open(engine_.get(), kGroup);
+  EXPECT_TRUE(is_new()) << "deleted before a restart";
+
+  Request brief = put;
+  brief.options.Set(Option::kTtl, 1);
+  Apply(CommandOf(brief, 0));
+  const Millis expiry = machine_->Get("k")->expiry;
+  control(Tick(), expiry + 1);
+  EXPECT_TRUE(is_new()) << "expired";
+  control(Expire{{{"k", expiry}}}, expiry + 1);
+  ASSERT_EQ(machine_->expired_keys(), 1u);
+  EXPECT_TRUE(is_new()) << "expired and removed";
+
+  // As when a slot returns from a group in which that has happened.
+  control(RaiseFloor{machine_->last_version() + 2}, expiry + 1);
+  EXPECT_TRUE(is_new()) << "versions of another group";
 }
 
 }  // namespace
