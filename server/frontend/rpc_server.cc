@@ -119,7 +119,8 @@ absl::Status RpcServer::Listen() {
   loop_->callers()->certificates()->SetConnections(
       grpc_clients_->connections());
   key_value_ = std::make_unique<KeyValueService>(
-      loop_.get(), options_.key_value, options_.forward_by_default);
+      loop_.get(), options_.key_value, options_.transport.self,
+      options_.forward_by_default);
   cluster_ = std::make_unique<ClusterService>(
       loop_.get(), ClusterService::Node{
                        options_.transport.cluster_id, options_.transport.self,

@@ -11,6 +11,8 @@
 
 namespace kv739::server {
 
+// Trailer of unary calls and watches that failed: a serialized kv739.v1.Error.
+inline constexpr char kErrorTrailer[] = "kv739-error-bin";
 // A message travels in a header; a longer one would break the call.
 inline constexpr size_t kMaxStatusMessageBytes = 2048;
 

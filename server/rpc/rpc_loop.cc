@@ -139,7 +139,12 @@ void RpcLoop::Run() {
   }
 }
 
+void RpcLoop::HoldForwardedCalls() {
+  if (!std::exchange(holds_forwarded_, true)) dispatcher_->Hold(true);
+}
+
 void RpcLoop::EndTurn() {
+  if (std::exchange(holds_forwarded_, false)) dispatcher_->Hold(false);
   if (tick_due_) {
     tick_due_ = false;
     handler_->Tick();

@@ -137,6 +137,8 @@ class RpcLoop {
   const Dispatcher* dispatcher() const { return dispatcher_; }
   // Submitted at the end of the turn.
   Dispatcher::Batch* batch() { return &batch_; }
+  // The calls that the rest of this turn forwards are sent together at its end.
+  void HoldForwardedCalls();
 
  private:
   void Run();
@@ -157,6 +159,7 @@ class RpcLoop {
   Dispatcher::Batch batch_;
   gpr_timespec tick_due_at_{};
   bool tick_due_ = false;
+  bool holds_forwarded_ = false;
 };
 
 }  // namespace kv739::server

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/invariant.h"
+#include "kv739/v1/kv.pb.h"
 #include "server/rpc/grpc_status.h"
 
 namespace kv739::server {
@@ -186,6 +187,12 @@ void AnyUnaryPool::OnArrived(AnyUnaryCall* call) {
   absl::Status valid = loop_->CheckCluster(&*call->context_);
   valid.Update(call->bounded_.status);
   if (!valid.ok()) {
+    // Only this trailer tells a client that its write had no effect.
+    v1::Error error;
+    error.set_code(absl::IsUnavailable(valid) ? v1::UNAVAILABLE
+                                              : v1::INVALID_ARGUMENT);
+    error.set_message(std::string(valid.message()));
+    call->AddTrailer(kErrorTrailer, error.SerializeAsString());
     call->Finish(ToGrpcStatus(valid));
     return;
   }

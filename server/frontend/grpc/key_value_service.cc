@@ -7,6 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "kv/apply/session_table.h"
 #include "raft/planted.h"
 #include "server/frontend/grpc/data_call.h"
 #include "server/frontend/grpc/kv_store_codec.h"
@@ -62,14 +63,35 @@ std::string SomeMember(const kv::ClusterMap& map, raft::GroupId group) {
   return node != nullptr ? node->address.ToString() : "";
 }
 
+// Sets the group of a request for keys, and returns true, if another server is
+// known to lead it. The handler would only redirect such a request.
+bool RouteToOtherLeader(RequestHandler* handler, raft::NodeId self,
+                        Operation* operation) {
+  if (operation->stale || !(operation->HasKey() || operation->IsTransaction()))
+    return false;
+  const std::shared_ptr<const kv::ClusterMap> map = handler->map();
+  const raft::GroupId group = map->OwnerOf(map->SlotOf(operation->key));
+  const raft::NodeId leader = handler->LeaderOf(group);
+  if (!leader || leader == self || !kv::Validate(*operation).ok()) return false;
+  // The handler finds the group of a session whose key has moved.
+  if (operation->session != 0 &&
+      !kv::IsSessionOf(group, operation->session, kv::kMaxSessionsOpened)) {
+    return false;
+  }
+  operation->group = group;
+  return true;
+}
+
 // A unary call that is its own sink: no allocation between request and
 // answer.
 template <typename Request, typename Response>
 class KeyValueCall final : public DataCall<Request, Response>,
                            public ForwardedCaller {
  public:
-  KeyValueCall(AnyUnaryPool* pool, StreamLimits limits, bool forward_by_default)
+  KeyValueCall(AnyUnaryPool* pool, StreamLimits limits, raft::NodeId self,
+               bool forward_by_default)
       : DataCall<Request, Response>(pool, std::move(limits)),
+        self_(self),
         forward_by_default_(forward_by_default) {}
 
   void Start() {
@@ -82,14 +104,7 @@ class KeyValueCall final : public DataCall<Request, Response>,
     may_forward_ = dispatcher->can_forward() &&
                    (wants_forward_ || KV739_PLANTED(A3_grpc_forwards_unasked));
     Operation operation;
-    absl::Status valid;
-    if (may_forward_ && !KV739_PLANTED(A3_grpc_forwards_an_emptied_request)) {
-      // The request stays whole for whoever can answer it.
-      Request copy = this->request();
-      valid = DecodeRequest(&copy, &operation);
-    } else {
-      valid = DecodeRequest(&this->request(), &operation);
-    }
+    absl::Status valid = DecodeRequest(&this->request(), &operation);
     if (!wanted) {
       valid = absl::InvalidArgumentError(
           "the metadata kv739-forward must be true or false");
@@ -101,15 +116,29 @@ class KeyValueCall final : public DataCall<Request, Response>,
       if (!dispatcher->can_forward()) return this->Fail(NoEmbeddedClient());
       return Forward(std::move(operation));
     }
+    if (may_forward_ &&
+        RouteToOtherLeader(this->loop()->handler(), self_, &operation)) {
+      this->loop()->HoldForwardedCalls();
+      return Forward(std::move(operation));
+    }
+    if (may_forward_ && !KV739_PLANTED(A3_grpc_forwards_an_emptied_request)) {
+      kept_ = operation;
+      // Routing changes a scan.
+      if (kept_.scan)
+        kept_.scan = std::make_shared<kv::ScanRequest>(*kept_.scan);
+    }
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();
     const std::optional<kv::Result> rejection = dispatcher->Add(
         this->sender(), std::move(operation), this->loop()->batch());
-    if (rejection) this->Fail(*rejection);
+    if (!rejection) return;
+    kept_ = {};
+    this->Fail(*rejection);
   }
 
   void Deliver(kv::Result reply) override {
+    kv::Request kept = std::exchange(kept_, {});
     this->CountUntilSent(&reply);
     if (reply.ok()) EncodeResponse(&reply, &this->response());
     if (reply.ok()) return this->Succeed();
@@ -117,8 +146,9 @@ class KeyValueCall final : public DataCall<Request, Response>,
     OpPass pass(&this->shared()->gate);
     if (!pass) return;
     if (may_forward_ && IsForOthers(reply)) {
-      Forward(reply.group);
-      return;
+      // That of the session, if it has one, whoever has the key.
+      kept.group = reply.group;
+      return Forward(Operation{std::move(kept)});
     }
     if (reply.code == kv::Code::kWrongGroup && reply.leader.empty() &&
         !reply.settled) {
@@ -135,13 +165,6 @@ class KeyValueCall final : public DataCall<Request, Response>,
 
  private:
   // Once: the answer to it is the caller's.
-  void Forward(raft::GroupId group) {
-    Operation operation;
-    DecodeRequest(&this->request(), &operation).IgnoreError();  // as in Start()
-    // That of the session, if it has one, whoever has the key.
-    operation.group = group;
-    Forward(std::move(operation));
-  }
   void Forward(Operation operation) {
     may_forward_ = false;
     wants_forward_ = true;
@@ -151,8 +174,10 @@ class KeyValueCall final : public DataCall<Request, Response>,
         this->TimeLeft());
   }
 
+  const raft::NodeId self_;
   const bool forward_by_default_;
   // Of whoever has the operation.
+  kv::Request kept_;  // to be forwarded if the handler refuses it
   bool wants_forward_ = false;
   bool may_forward_ = false;
 };
@@ -175,13 +200,16 @@ void KeyValueService::AddPool(UnaryMethods* service, absl::string_view name,
 template <typename Request, typename Response>
 void KeyValueService::AddMethod(UnaryMethods* service, absl::string_view name,
                                 int armed, bool forward_by_default) {
-  AddPool<KeyValueCall<Request, Response>>(service, name, armed,
+  AddPool<KeyValueCall<Request, Response>>(service, name, armed, self_,
                                            forward_by_default);
 }
 
 KeyValueService::KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
-                                 bool forward_by_default)
-    : loop_(loop), limits_(limits), watches_(loop, &service_, limits.watch) {
+                                 raft::NodeId self, bool forward_by_default)
+    : loop_(loop),
+      limits_(limits),
+      watches_(loop, &service_, limits.watch),
+      self_(self) {
   const bool forward = forward_by_default;
   const int many = limits.armed_calls;
   const int few = kOtherArmedCalls;

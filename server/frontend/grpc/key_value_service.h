@@ -2,10 +2,10 @@
 // operations for the handler and replies into answers. Limits on keys and
 // values are the handler's.
 //
-// A unary call that the handler refuses, since another server has to answer it,
-// is forwarded if it asks for that. Streams always get redirects: whoever
-// forwards uses one, so no operation is forwarded twice. Ranges are in
-// range_calls.h.
+// A unary call that another server has to answer is forwarded if it asks for
+// that: at once if that leader is known, and otherwise when the handler has
+// refused it. Streams always get redirects: whoever forwards uses one, so no
+// operation is forwarded twice. Ranges are in range_calls.h.
 //
 // Threads: everything in the loop's thread, but Start() before it runs and
 // Release() after it has ended.
@@ -43,7 +43,7 @@ inline constexpr char kForwardMetadata[] = "kv739-forward";
 class KeyValueService {
  public:
   KeyValueService(RpcLoop* loop, const KeyValueLimits& limits,
-                  bool forward_by_default);
+                  raft::NodeId self, bool forward_by_default);
   ~KeyValueService();
 
   grpc::Service* service() { return &service_; }
@@ -74,6 +74,7 @@ class KeyValueService {
   std::vector<std::shared_ptr<AnyUnaryPool>> pools_;  // one for each method
   absl::flat_hash_set<std::shared_ptr<OperationStream>> streams_;
   WatchStreams watches_;
+  const raft::NodeId self_;
 };
 
 }  // namespace kv739::server

@@ -302,6 +302,11 @@ absl::Status DecodeRequest(v1::TxnRequest* in, kv::Request* out) {
   absl::StatusOr<kv::Request> request = kv::TransactionRequest(transaction);
   if (!request.ok()) return request.status();
   *out = *std::move(request);
+  if (in->turn_case() != v1::TxnRequest::TURN_NOT_SET) {
+    out->turn = in->has_reserve() ? kv::Extension::Reserve::kWait
+                                  : kv::Extension::Reserve::kEnd;
+    out->holder = in->has_reserve() ? in->reserve() : in->release();
+  }
   return DecodeIdIfWrite(in->id(), out);
 }
 

@@ -12,9 +12,6 @@
 
 namespace kv739::server {
 
-// Trailer of unary calls and watches that failed: a serialized kv739.v1.Error.
-inline constexpr char kErrorTrailer[] = "kv739-error-bin";
-
 // `in` loses its key and value. INVALID_ARGUMENT is only for what the request
 // cannot express, or for an ExecuteRequest or TxnRequest that is not valid.
 absl::Status DecodeRequest(v1::GetRequest* in, kv::Request* out);

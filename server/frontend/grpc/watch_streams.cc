@@ -12,6 +12,7 @@
 #include "server/frontend/grpc/call_sender.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/request/watch_opener.h"
+#include "server/rpc/grpc_status.h"
 
 namespace kv739::server {
 namespace {

@@ -116,6 +116,10 @@ class FakeHandler : public RequestHandler {
     std::unique_lock lock(mutex_);
     return has_leader_;
   }
+  raft::NodeId LeaderOf(raft::GroupId /*group*/) override {
+    std::unique_lock lock(mutex_);
+    return leader_;
+  }
 
   // ---- the test's side ----
 
@@ -126,6 +130,10 @@ class FakeHandler : public RequestHandler {
   void SetHasLeader(bool has) {
     std::unique_lock lock(mutex_);
     has_leader_ = has;
+  }
+  void SetLeader(raft::NodeId leader) {
+    std::unique_lock lock(mutex_);
+    leader_ = leader;
   }
   // Waits until `count` operations are there and takes them all.
   std::vector<Operation> Take(size_t count) {
@@ -197,6 +205,7 @@ class FakeHandler : public RequestHandler {
   uint64_t ticks_ = 0;
   size_t largest_submit_ = 0;
   bool has_leader_ = true;
+  raft::NodeId leader_;
 };
 
 // Nodes 1, 2, ... at the given ports of 127.0.0.1, all in group 0.

@@ -19,6 +19,7 @@
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/os/listen_address.h"
+#include "server/rpc/grpc_status.h"
 #include "tests/support/requests.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
@@ -273,6 +274,29 @@ TEST_F(RpcServiceTest, ErrorsAreStatusesWithTheErrorInTheTrailer) {
     EXPECT_EQ(error.map_epoch(), 8u);
     EXPECT_EQ(error.group(), 2u);
   }
+}
+
+TEST_F(RpcServiceTest, RejectionsBeforeDecodingHaveTheTrailerToo) {
+  Start();
+  const auto code_of = [this](const v1::TxnRequest& request, bool stranger) {
+    grpc::ClientContext context;
+    SetPatience(&context);
+    if (stranger) context.AddMetadata("kv739-cluster", "another");
+    v1::TxnResponse response;
+    EXPECT_FALSE(stub_->Txn(&context, request, &response).ok());
+    v1::Error error;
+    for (const auto& [name, value] : context.GetServerTrailingMetadata()) {
+      if (name != kErrorTrailer) continue;
+      EXPECT_TRUE(error.ParseFromString({value.data(), value.size()}));
+    }
+    return error.code();
+  };
+  v1::TxnRequest request;
+  EXPECT_EQ(code_of(request, true), v1::UNAVAILABLE);
+  for (int n = 0; n <= kMaxRequestFields; ++n)
+    v1::TxnRequest::GetReflection()->MutableUnknownFields(&request)->AddVarint(
+        100, 0);
+  EXPECT_EQ(code_of(request, false), v1::INVALID_ARGUMENT);
 }
 
 TEST_F(RpcServiceTest, ManyCallsAtOnceGrowThePoolAndBeyondItAreRefused) {
@@ -930,6 +954,29 @@ TEST_F(RpcForwardTest, WhatOthersHaveToAnswerIsForwardedWhole) {
     EXPECT_TRUE(status.ok()) << status.error_message();
     EXPECT_EQ(response_.version(), 12u);
   }
+}
+
+TEST_F(RpcForwardTest, OnlyACallForAKnownOtherLeaderSkipsTheHandler) {
+  const auto group_of_forwarded_call = [this] {
+    raft::GroupId group;
+    std::thread answerer([&] {
+      const ForwardedCall call = forwarder_.Take();
+      group = call.operation.group;
+      call.caller->Deliver(kv::Result());
+    });
+    EXPECT_TRUE(PutWith("true").ok());
+    answerer.join();
+    return group;
+  };
+  const raft::GroupId named_by_handler(3);
+  handler_.SetLeader(raft::NodeId(2));
+  request_.mutable_id()->set_session(uint64_t{3} << 40 | 9);
+  EXPECT_EQ(group_of_forwarded_call(), named_by_handler) << "the key has moved";
+  request_.mutable_id()->set_session(9);
+  EXPECT_EQ(group_of_forwarded_call(), raft::GroupId(0));
+  EXPECT_EQ(PutWith("false").error_code(), grpc::StatusCode::UNAVAILABLE);
+  handler_.SetLeader(TestOptions().transport.self);
+  EXPECT_EQ(group_of_forwarded_call(), named_by_handler);
 }
 
 TEST_F(RpcForwardTest, ARefusalFromThereIsTheAnswer) {

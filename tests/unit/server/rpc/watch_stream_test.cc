@@ -11,6 +11,7 @@
 #include "kv/request/feed.h"
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/frontend/grpc/operation_codec.h"
+#include "server/rpc/grpc_status.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
 namespace kv739::server {
