@@ -84,6 +84,8 @@ func classify(l *link, err error, trailer metadata.MD, writes bool) *setback {
 	switch {
 	case reported.OverQuota:
 		s.err.kind, s.final = ErrNamespaceFull, true
+	case failed.Code() == codes.Unauthenticated && l.accepted.Load():
+		s.err.kind = ErrDenied // a new connection may find a renewed certificate
 	case kind != nil:
 		s.err.kind, s.final = kind, true
 	case failed.Code() == codes.ResourceExhausted:
@@ -107,6 +109,7 @@ func (l *link) attempt(ctx context.Context, r rpc) *setback {
 		l.silentSince.Store(nil)
 	}
 	if err == nil {
+		l.accepted.Store(true)
 		return nil
 	}
 	return classify(l, err, trailer, r.writes)

@@ -15,6 +15,8 @@ const (
 	defaultTimeout = 5 * time.Second
 	// A new token, CA or namespace may need this long to reach every server.
 	spreadTime = time.Second
+	// How long a call outlasts its context, so that it leaves no key or view behind.
+	cleanupGrace = time.Second
 )
 
 // Client is a connection to a cluster. It is safe for concurrent use.
@@ -134,6 +136,22 @@ func (c *Client) bound(ctx context.Context) (context.Context, context.CancelFunc
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 	return ctx, func() { cancel(); untie() }
+}
+
+// outlast returns a context that ends cleanupGrace after ctx, or after now if
+// ctx has ended. It also adds the default deadline.
+func outlast(ctx context.Context) (context.Context, context.CancelFunc) {
+	left := defaultTimeout
+	if _, ok := ctx.Deadline(); ok {
+		left = max(timeLeft(ctx), 0)
+	}
+	longer, cancel := context.WithDeadline(context.WithoutCancel(ctx), time.Now().Add(left).Add(cleanupGrace))
+	stop := context.AfterFunc(ctx, func() {
+		if ctx.Err() == context.Canceled {
+			time.AfterFunc(cleanupGrace, cancel)
+		}
+	})
+	return longer, func() { stop(); cancel() }
 }
 
 // fullKey adds the namespace's prefix. An empty key stays empty, and so invalid.

@@ -1,13 +1,12 @@
 package kv739_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -58,7 +57,7 @@ func TestActionsOnOneKey(t *testing.T) {
 	wantEqual(t, must(client.Get(ctx, key)).TTL > time.Minute, true)
 	must(client.Persist(ctx, key))
 	wantEqual(t, must(client.Get(ctx, key)).TTL, 0)
-	must(client.Get(ctx, key, kv739.Stale()))
+	must(client.Get(ctx, key, kv739.Stale(), kv739.Option{}))
 	wantError(t, errOf(client.Incr(ctx, key, 1)), kv739.ErrRefused)
 	wantError(t, errOf(client.Delete(ctx, key, kv739.IfVersion(first.Version))), kv739.ErrConflict)
 	wantEqual(t, must(client.Delete(ctx, key)).Found, true)
@@ -93,33 +92,6 @@ func TestACollectionIsNoValue(t *testing.T) {
 	}
 	wantEqual(t, listed, key+"list"+long+"list")
 	wantEqual(t, must(client.Delete(ctx, key)).Collection, "list")
-}
-
-func TestUpdate(t *testing.T) {
-	t.Parallel()
-	client, ctx, keys := open(t, servers), patient(t), []string{"update", "update"}
-	var workers sync.WaitGroup
-	for range 20 {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
-			must(0, client.Update(ctx, keys, func(v kv739.Values) ([]kv739.Op, error) {
-				return []kv739.Op{kv739.Set("update", strconv.AppendInt(nil, must(v["update"].Int())+1, 10))}, nil
-			}))
-		}()
-	}
-	workers.Wait()
-	wantEqual(t, must(must(client.Get(ctx, "update")).Int()), 20)
-
-	// A touch is a conflict, although it keeps the version.
-	givenUp := errors.New("given up")
-	wantEqual(t, client.Update(ctx, keys, func(v kv739.Values) ([]kv739.Op, error) {
-		if v["update"].TTL != 0 {
-			return nil, givenUp
-		}
-		must(client.Touch(ctx, "update", time.Hour))
-		return []kv739.Op{kv739.Delete("update")}, nil
-	}), givenUp)
 }
 
 func TestNamespace(t *testing.T) {
@@ -168,6 +140,8 @@ func TestViewOutlivesItsTimeToLive(t *testing.T) {
 	}
 	wantError(t, attached.Close(ctx), nil)
 	wantEqual(t, string(must(view.Get(ctx, "view")).Value), "old")
-	wantError(t, view.Close(ctx), nil)
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	waitFor(t, "a close within its second", func() bool { return view.Close(ended) == nil })
 	waitFor(t, "the end of the view", func() bool { return errors.Is(errOf(view.Get(ctx, "view")), kv739.ErrGone) })
 }

@@ -25,7 +25,8 @@ type Lease struct {
 	end    context.CancelCauseFunc
 
 	mu      sync.Mutex
-	keys    map[string]*leasedKey // nil after Close
+	closed  bool
+	keys    map[string]*leasedKey // after Close, those that may still exist
 	putting map[string]bool
 }
 
@@ -64,7 +65,7 @@ func (l *Lease) Put(ctx context.Context, key string, value []byte) error {
 	sent := time.Now()
 	put, err := l.client.Set(ctx, key, value, TTL(l.ttl), asLease)
 	if err == nil && !l.keep(key, put.Version, sent) {
-		err = l.client.release(ctx, key, put.Version)
+		_ = l.Close(ctx) // the key expires if this fails
 	}
 	return err
 }
@@ -95,19 +96,29 @@ func (l *Lease) Err() error {
 }
 
 // Close ends the lease, and deletes those of its keys that nobody has changed.
-// After an error, the remaining keys expire.
+// It gets a second more than the context, so a deferred call works even after
+// the context has ended. After an error, the remaining keys expire, unless
+// another Close deletes them.
 func (l *Lease) Close(ctx context.Context) error {
 	l.end(ErrClosed)
+	ctx, cancel := outlast(ctx)
+	defer cancel()
 	l.mu.Lock()
-	keys := l.keys
-	l.keys = nil
-	l.mu.Unlock()
-	results := make(chan error, len(keys))
-	for name, key := range keys {
-		go func() { results <- l.client.release(ctx, name, key.version) }()
+	l.closed = true
+	results, count := make(chan error, len(l.keys)), len(l.keys)
+	for name, key := range l.keys {
+		go func(version uint64) {
+			err := l.client.release(ctx, name, version)
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if results <- err; err == nil && key.version == version {
+				delete(l.keys, name)
+			}
+		}(key.version)
 	}
+	l.mu.Unlock()
 	var last error
-	for range keys {
+	for range count {
 		if err := <-results; err != nil {
 			last = err
 		}
@@ -127,15 +138,12 @@ func (c *Client) release(ctx context.Context, key string, version uint64) error 
 func (l *Lease) keep(name string, version uint64, sent time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.keys == nil {
-		return false
-	}
 	if l.keys[name] == nil {
 		l.keys[name] = &leasedKey{}
 		go l.renew(name, l.keys[name])
 	}
 	*l.keys[name] = leasedKey{version, sent}
-	return true
+	return !l.closed
 }
 
 // renew runs until the key is detached or the lease ends.

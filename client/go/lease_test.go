@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"os/exec"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	kv739 "kv739.example/kv739.git/client/go"
+	pb "kv739.example/kv739.git/client/go/kv739v1"
 )
 
 func TestLeaseCountsFromTheRequest(t *testing.T) {
@@ -81,6 +85,30 @@ func TestLockWaitsAndIsLost(t *testing.T) {
 	wantError(t, first.Unlock(ctx), nil)
 	for lock, holds := range map[*kv739.Lock]bool{first: false, second: true} {
 		wantEqual(t, must(client.Txn(ctx, kv739.Txn{If: []kv739.Compare{lock.Guard()}})).Succeeded, holds)
+	}
+}
+
+func TestUnlockOutlastsItsContextAndCanBeRepeated(t *testing.T) {
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	expired, cancel := context.WithTimeout(t.Context(), -time.Hour)
+	defer cancel()
+	for _, ended := range []context.Context{cancelled, expired} {
+		var denied, deletes atomic.Int64
+		lock := must(newScript(t, 1, func(c *call) error {
+			if request, _ := c.request.(*pb.ExecuteRequest); request.GetAction() != pb.ExecuteRequest_DELETE {
+				return nil
+			} else if denied.Add(1) == 1 {
+				return c.fail(codes.PermissionDenied, &pb.Error{Code: pb.ErrorCode_PERMISSION_DENIED})
+			}
+			deletes.Add(1)
+			return nil
+		}).open(t).Lock(patient(t), "k", nil, time.Hour))
+		wantError(t, lock.Unlock(ended), kv739.ErrDenied)
+		for range 2 {
+			wantError(t, lock.Unlock(patient(t)), nil)
+			wantEqual(t, deletes.Load(), 1)
+		}
 	}
 }
 

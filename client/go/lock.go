@@ -7,12 +7,8 @@ import (
 	"time"
 )
 
-const (
-	// Renewals of a lock that was won too slowly, before the call fails.
-	maxConfirmations = 3
-	// How long an attempt outlasts its context, so that it leaves no key behind.
-	lockGrace = time.Second
-)
+// Renewals of a lock that was won too slowly, before the call fails.
+const maxConfirmations = 3
 
 // Lock is a key that one holder has at a time, and keeps with a [Lease]. It also
 // excludes the holders in other languages. It is safe for concurrent use.
@@ -35,7 +31,8 @@ func (l *Lock) Lost() <-chan struct{} { return l.lease.Lost() }
 // Err returns nil while the lock is held; see [Lease.Err].
 func (l *Lock) Err() error { return l.lease.Err() }
 
-// Unlock releases the lock. After an error, the lock is free when its key expires.
+// Unlock releases the lock, even if the context has ended; see [Lease.Close].
+// After an error, the lock is free when its key expires.
 func (l *Lock) Unlock(ctx context.Context) error { return l.lease.Close(ctx) }
 
 // Lock waits for a lock, without a default deadline. Waiters have no order. If
@@ -96,17 +93,6 @@ func (c *Client) TryLock(ctx context.Context, key string, value []byte, ttl time
 	}
 	lease.keep(key, token, sent)
 	return &Lock{lease, key, token}, nil
-}
-
-// outlast returns a context that ends lockGrace after ctx, which has a deadline.
-func outlast(ctx context.Context) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeLeft(ctx)+lockGrace)
-	stop := context.AfterFunc(ctx, func() {
-		if ctx.Err() == context.Canceled {
-			time.AfterFunc(lockGrace, cancel)
-		}
-	})
-	return longer, func() { stop(); cancel() }
 }
 
 // claim creates the key, and returns its version and when its time to live began.

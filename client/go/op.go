@@ -17,6 +17,7 @@ type Op struct {
 }
 
 // Option modifies an [Op]. One that does not fit the action causes [ErrInvalid].
+// The zero Option changes nothing.
 type Option struct{ apply func(*pb.ExecuteRequest) }
 
 // Result is the result of an [Op].
@@ -129,7 +130,9 @@ func (op Op) writes() bool { return op.action != pb.ExecuteRequest_GET }
 func (c *Client) requestOf(op Op) *pb.ExecuteRequest {
 	request := &pb.ExecuteRequest{Action: op.action, Key: c.fullKey(op.key), Value: op.value}
 	for _, option := range op.options {
-		option.apply(request)
+		if option.apply != nil {
+			option.apply(request)
+		}
 	}
 	return request
 }

@@ -1,9 +1,12 @@
 package kv739_test
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
+	"time"
 
 	kv739 "kv739.example/kv739.git/client/go"
 )
@@ -24,6 +27,13 @@ func TestClusterPEM(t *testing.T) {
 	}
 	wantError(t, put(c.target()+"?ca="+pem, "k"), nil)
 
+	t.Run("forgotten", func(t *testing.T) {
+		waitFor(t, "advice", func() bool {
+			brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+			defer cancel()
+			return strings.Contains(errOf(kv739.Open(brief, c.target()+"?tls=off")).Error(), "ca=")
+		})
+	})
 	t.Run("found in the home directory", func(t *testing.T) {
 		must(0, os.Mkdir(c.path("kv739"), 0o700))
 		c.write("kv739/cluster.pem", string(must(os.ReadFile(pem))))
@@ -68,11 +78,31 @@ func TestOwnCertificates(t *testing.T) {
 	c.kv739("cert", "ca", "--dir", ".")
 	c.kv739("cert", "server", "db1.example", "127.0.0.1", "--dir", ".")
 	c.kv739("cert", "user", "ann", "--role", "writer", "--dir", ".")
-	c.write("kv739d.yaml", "tls: {ca: ca.crt, certificate: db1.example.crt, key: db1.example.key}")
+	c.write("kv739d.yaml", "tls: {ca: ca.crt, certificate: db1.example.crt, key: db1.example.key, revoked: revoked.crl}")
 	c.options = []string{"--ca", "ca.crt", "--cert", "ann.crt", "--key", "ann.key"}
 	c.start()
-	target := fmt.Sprintf("%s?ca=%s/ca.crt&cert=%[2]s/ann.crt&key=%[2]s/ann.key&revoked=%[2]s/revoked.crl", c.target(), c.directory)
-	must(open(t, target).Get(ctx, "k"))
+	as := func(user string) string {
+		return fmt.Sprintf("%s?ca=%s/ca.crt&cert=%[2]s/%s.crt&key=%[2]s/%[3]s.key&revoked=%[2]s/revoked.crl", c.addresses[0], c.directory, user)
+	}
+	install := func(user string) {
+		c.kv739("cert", "user", user, "--role", "writer", "--dir", ".")
+		for _, suffix := range []string{".crt", ".key"} {
+			c.write("app"+suffix, string(must(os.ReadFile(c.path(user+suffix)))))
+		}
+	}
+
+	// A connection outlives its certificate, whose file has been replaced.
+	install("old")
+	renewed, watcher, outdated := open(t, as("app")), open(t, as("app")), open(t, as("old"))
+	must(renewed.Put(ctx, "k", nil))
+	watch, outdatedWatch := must(watcher.Watch(ctx, kv739.WatchOptions{})), must(outdated.Watch(ctx, kv739.WatchOptions{}))
+	install("new")
+	c.kv739("cert", "revoke", "old.crt", "--dir", ".")
+	wantError(t, errOf(outdatedWatch.Next(ctx)), kv739.ErrDenied)
+	wantError(t, errOf(renewed.Put(ctx, "k", nil)), nil)
+	wantError(t, errOf(watch.Next(ctx)), nil)
+
+	target := as("ann")
 	c.kv739("cert", "revoke", "db1.example.crt", "--dir", ".")
 	wantError(t, errOf(kv739.Open(ctx, target)), kv739.ErrDenied)
 }

@@ -35,16 +35,21 @@ type link struct {
 	*grpc.ClientConn
 	address string
 	users   atomic.Int64
+	// A call has succeeded, so the credentials were good when it was opened.
+	accepted atomic.Bool
 	// When the oldest attempt was sent that no response has followed.
 	silentSince atomic.Pointer[time.Time]
 }
 
 func newServers(c *config, extra []grpc.DialOption) (*servers, error) {
 	security, err := securityOptions(c)
-	const largestResponse = 64 << 20
+	const largestResponse, streamWindow, connectionWindow = 64 << 20, 4 << 20, 16 << 20
 	options := slices.Concat(security, []grpc.DialOption{
 		grpc.WithNoProxy(),
 		grpc.WithContextDialer(dialAny),
+		// To find these sizes itself, gRPC would follow most responses with a ping.
+		grpc.WithInitialWindowSize(streamWindow),
+		grpc.WithInitialConnWindowSize(connectionWindow),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(largestResponse)),
 	}, extra, []grpc.DialOption{
 		// A retry that gRPC hides could make an applied write look rejected.
@@ -156,6 +161,8 @@ func (l *link) connect(ctx context.Context) *Error {
 		kind, reason := ErrUnavailable, status.Convert(err).Message()
 		if strings.Contains(reason, "tls: failed to verify") || strings.Contains(reason, "remote error: tls") {
 			kind = ErrDenied
+		} else if strings.Contains(reason, "server preface") {
+			reason += "; check the port, and if the cluster uses TLS, name its CA with ca= or KV739_CA"
 		}
 		return failure(kind, "cannot connect to %s: %s", l.address, reason)
 	}

@@ -54,7 +54,13 @@ func Absent(key string) Compare { return VersionIs(key, 0) }
 // Txn runs a transaction. If an Op of the chosen list is impossible, it returns
 // [ErrRefused], and nothing is written.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
-	request, response := &pb.TxnRequest{Forward: true}, &pb.TxnResponse{}
+	return c.txn(ctx, txn, &pb.TxnRequest{})
+}
+
+// txn completes the request, and sends it.
+func (c *Client) txn(ctx context.Context, txn Txn, request *pb.TxnRequest) (TxnResult, error) {
+	request.Forward = true
+	response := &pb.TxnResponse{}
 	for _, compare := range txn.If {
 		request.Comparisons = append(request.Comparisons,
 			&pb.Comparison{Key: c.fullKey(compare.key), Condition: compare.condition.GetCondition()})

@@ -63,11 +63,14 @@ func (v *View) Range(ctx context.Context, keys Range) iter.Seq2[Entry, error] {
 	return v.client.rangeIn(ctx, keys, v.token)
 }
 
-// Close lets the servers free the old data that the view holds.
+// Close lets the servers free the old data that the view holds. Like
+// [Lease.Close], it gets a second more than the context.
 func (v *View) Close(ctx context.Context) error {
 	if v.stopRenewals == nil {
 		return nil
 	}
 	v.stopRenewals()
+	ctx, cancel := outlast(ctx)
+	defer cancel()
 	return v.client.call(ctx, methodView, &pb.ViewRequest{View: v.token, Close: true}, &pb.ViewResponse{})
 }

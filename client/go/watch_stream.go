@@ -62,18 +62,21 @@ func (w *Watch) stream(l *link, at *resumption) *setback {
 	// RecvMsg reports the failures of these two.
 	_ = stream.SendMsg(at.request)
 	_ = stream.CloseSend()
-	for interrupted := at.listing; ; interrupted = false {
+	for first := true; ; first = false {
 		response := &pb.WatchResponse{}
 		if err := stream.RecvMsg(response); err != nil {
 			failed := classify(l, err, stream.Trailer(), false)
 			if ctx.Err() != nil {
 				failed.err = failure(ErrTimeout, "%s has not responded for %v", l.address, longestSilence)
+			} else if !first && failed.err.kind == ErrDenied {
+				failed.final = false // a new connection may find a renewed certificate
 			}
 			return failed
 		}
 		watchdog.Stop() // a slow program is not the server's fault
+		l.accepted.Store(true)
 		w.problem.Store(nil)
-		if interrupted {
+		if first && at.listing {
 			response.Events = slices.Insert(response.Events, 0, &pb.WatchEvent{Kind: pb.WatchEvent_RESET})
 		}
 		// Next returns all events of a response before it takes another.
