@@ -8,6 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "kv/apply/session_table.h"
+#include "kv/request/request_keys.h"
 #include "raft/planted.h"
 #include "server/frontend/grpc/data_call.h"
 #include "server/frontend/grpc/kv_store_codec.h"
@@ -63,6 +64,21 @@ std::string SomeMember(const kv::ClusterMap& map, raft::GroupId group) {
   return node != nullptr ? node->address.ToString() : "";
 }
 
+// The group of any key can be the home of a transaction that only reads, so it
+// needs no forwarding if this server leads one. Returns such a key, or null.
+const std::string* FindLocalHome(RequestHandler* handler, raft::NodeId self,
+                                 const Operation& operation) {
+  if (operation.action != kv::Action::kReadTransaction || operation.TakesTurn())
+    return nullptr;
+  const std::shared_ptr<const kv::ClusterMap> map = handler->map();
+  const std::string* key = nullptr;
+  const auto is_led_here = [&](const kv::Step& step) {
+    key = &step.key;
+    return handler->LeaderOf(map->OwnerOf(map->SlotOf(*key))) == self;
+  };
+  return kv::AnyStep(operation, is_led_here) ? key : nullptr;
+}
+
 // Sets the group of a request for keys, and returns true, if another server is
 // known to lead it. The handler would only redirect such a request.
 bool RouteToOtherLeader(RequestHandler* handler, raft::NodeId self,
@@ -116,8 +132,11 @@ class KeyValueCall final : public DataCall<Request, Response>,
       if (!dispatcher->can_forward()) return this->Fail(NoEmbeddedClient());
       return Forward(std::move(operation));
     }
-    if (may_forward_ &&
-        RouteToOtherLeader(this->loop()->handler(), self_, &operation)) {
+    RequestHandler* const handler = this->loop()->handler();
+    const std::string* const home =
+        may_forward_ ? FindLocalHome(handler, self_, operation) : nullptr;
+    if (may_forward_ && home == nullptr &&
+        RouteToOtherLeader(handler, self_, &operation)) {
       this->loop()->HoldForwardedCalls();
       return Forward(std::move(operation));
     }
@@ -127,6 +146,7 @@ class KeyValueCall final : public DataCall<Request, Response>,
       if (kept_.scan)
         kept_.scan = std::make_shared<kv::ScanRequest>(*kept_.scan);
     }
+    if (home != nullptr) operation.key = *home;
     operation.sink =
         std::static_pointer_cast<KeyValueCall>(this->shared_from_this());
     operation.start_nanos = this->loop()->now_nanos();

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <condition_variable>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -116,9 +117,9 @@ class FakeHandler : public RequestHandler {
     std::unique_lock lock(mutex_);
     return has_leader_;
   }
-  raft::NodeId LeaderOf(raft::GroupId /*group*/) override {
+  raft::NodeId LeaderOf(raft::GroupId group) override {
     std::unique_lock lock(mutex_);
-    return leader_;
+    return leaders_[group];
   }
 
   // ---- the test's side ----
@@ -131,9 +132,9 @@ class FakeHandler : public RequestHandler {
     std::unique_lock lock(mutex_);
     has_leader_ = has;
   }
-  void SetLeader(raft::NodeId leader) {
+  void SetLeader(raft::GroupId group, raft::NodeId leader) {
     std::unique_lock lock(mutex_);
-    leader_ = leader;
+    leaders_[group] = leader;
   }
   // Waits until `count` operations are there and takes them all.
   std::vector<Operation> Take(size_t count) {
@@ -205,7 +206,7 @@ class FakeHandler : public RequestHandler {
   uint64_t ticks_ = 0;
   size_t largest_submit_ = 0;
   bool has_leader_ = true;
-  raft::NodeId leader_;
+  std::map<raft::GroupId, raft::NodeId> leaders_;
 };
 
 // Nodes 1, 2, ... at the given ports of 127.0.0.1, all in group 0.

@@ -969,14 +969,51 @@ TEST_F(RpcForwardTest, OnlyACallForAKnownOtherLeaderSkipsTheHandler) {
     return group;
   };
   const raft::GroupId named_by_handler(3);
-  handler_.SetLeader(raft::NodeId(2));
+  handler_.SetLeader(raft::GroupId(0), raft::NodeId(2));
   request_.mutable_id()->set_session(uint64_t{3} << 40 | 9);
   EXPECT_EQ(group_of_forwarded_call(), named_by_handler) << "the key has moved";
   request_.mutable_id()->set_session(9);
   EXPECT_EQ(group_of_forwarded_call(), raft::GroupId(0));
   EXPECT_EQ(PutWith("false").error_code(), grpc::StatusCode::UNAVAILABLE);
-  handler_.SetLeader(TestOptions().transport.self);
+  handler_.SetLeader(raft::GroupId(0), TestOptions().transport.self);
   EXPECT_EQ(group_of_forwarded_call(), named_by_handler);
+}
+
+TEST_F(RpcForwardTest, AReadAcrossGroupsStartsInOneThatThisServerLeads) {
+  const auto map = std::make_shared<kv::ClusterMap>(*handler_.map());
+  map->slots[map->SlotOf("here")] = raft::GroupId(1);
+  handler_.SetMap(map);
+  handler_.SetLeader(raft::GroupId(0), raft::NodeId(2));
+  handler_.SetLeader(raft::GroupId(1), TestOptions().transport.self);
+  std::string home;
+  handler_.SetAnswer([&home](const Operation& operation) {
+    home = operation.key;
+    return kv::Failure(kv::Code::kNotLeader, "no longer");
+  });
+  v1::TxnRequest read;
+  read.set_forward(true);
+  for (const char* key : {"there", "here"}) {
+    v1::ExecuteRequest* const get = read.add_then_operations();
+    get->set_action(v1::ExecuteRequest::GET);
+    get->set_key(key);
+  }
+  const auto home_of_read = [&] {
+    std::thread answerer([&] {
+      const ForwardedCall call = forwarder_.Take();
+      EXPECT_EQ(call.operation.key, "there");
+      call.caller->Deliver(kv::Failure(kv::Code::kOverloaded, "busy"));
+    });
+    grpc::ClientContext context;
+    SetPatience(&context);
+    v1::TxnResponse response;
+    EXPECT_EQ(stub_->Txn(&context, read, &response).error_message(), "busy");
+    answerer.join();
+    handler_.Sync();
+    return std::exchange(home, "");
+  };
+  EXPECT_EQ(home_of_read(), "here");
+  read.set_reserve(1);
+  EXPECT_EQ(home_of_read(), "") << "the first key chooses the reservation";
 }
 
 TEST_F(RpcForwardTest, ARefusalFromThereIsTheAnswer) {
