@@ -12,6 +12,9 @@ const (
 	// A slower update would outlast its reservation, and only hold up the others.
 	longestTurn      = 200 * time.Millisecond
 	randomHolderBits = 20
+
+	conflictPauseFactor = 32 // in latencies of the failed attempt
+	longConflictPause   = 2 * time.Second
 )
 
 // contention paces the attempts of one Update, as kv/request/update.cc explains.
@@ -49,7 +52,6 @@ func (c *contention) observe(read []Result) {
 
 // pause prepares the attempt after a conflict, and returns how long to wait for it.
 func (c *contention) pause(left time.Duration, mayReserve bool) time.Duration {
-	const factor, long = 32, 2 * time.Second
 	earlier, otherKey := c.conflicts, c.contended != 0
 	c.conflicts++
 	c.keys, c.contended = slices.Concat(c.keys[c.contended:], c.keys[:c.contended]), 0
@@ -60,7 +62,7 @@ func (c *contention) pause(left time.Duration, mayReserve bool) time.Duration {
 			return 0
 		}
 	}
-	c.window = max(c.window, min(factor*c.latency<<min(earlier, 2), long), 4*c.latency)
+	c.window = max(c.window, min(conflictPauseFactor*c.latency<<min(earlier, 2), longConflictPause), 4*c.latency)
 	return rand.N(max(0, min(left/3, c.window)) + 1)
 }
 

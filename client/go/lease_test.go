@@ -88,6 +88,26 @@ func TestLockWaitsAndIsLost(t *testing.T) {
 	}
 }
 
+// The key is always missing in the watch, and always taken again before the put.
+func TestLockWaiterThatKeepsLosingPausesLonger(t *testing.T) {
+	t.Parallel()
+	const latency = 20 * time.Millisecond
+	var lost atomic.Pointer[time.Time]
+	client := newScript(t, 1, func(c *call) error {
+		if c.method == "Watch" {
+			c.respond(&pb.WatchResponse{Events: []*pb.WatchEvent{{Kind: pb.WatchEvent_SYNCED}}, Cursor: "c"})
+			return c.hang()
+		} else if last := lost.Load(); c.method != "Execute" || last != nil && time.Since(*last) > 16*latency {
+			return nil
+		}
+		time.Sleep(latency)
+		now := time.Now()
+		lost.Store(&now)
+		return c.respond(&pb.ExecuteResponse{VersionDiffers: true})
+	}).open(t)
+	wantError(t, errOf(client.Lock(patient(t), "k", nil, time.Hour)), nil)
+}
+
 func TestUnlockOutlastsItsContextAndCanBeRepeated(t *testing.T) {
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -40,19 +40,24 @@ func (l *Lock) Unlock(ctx context.Context) error { return l.lease.Close(ctx) }
 // example to learn who has won an election.
 func (c *Client) Lock(ctx context.Context, key string, value []byte, ttl time.Duration) (*Lock, error) {
 	var unknown error
-	for {
+	for window, factor := firstPause, time.Duration(1); ; {
+		sent := time.Now()
 		lock, err := c.TryLock(ctx, key, value, ttl)
 		if err == nil {
 			return lock, nil
 		} else if errors.Is(err, ErrOutcomeUnknown) {
 			unknown = err
 		} else if errors.Is(err, ErrLocked) {
+			// Every release wakes all waiters. As in Update, their pauses grow with the
+			// latency of an attempt, which grows with their number.
+			window = min(firstPause+factor*time.Since(sent), longConflictPause)
+			factor = min(2*factor, conflictPauseFactor)
 			err = c.awaitAbsence(ctx, key)
 		}
 		if err != nil && !isRetryable(err) && ctx.Err() == nil {
 			return nil, err
 		}
-		if !sleep(ctx, rand.N(firstPause)) {
+		if !sleep(ctx, rand.N(window)) {
 			if unknown != nil {
 				return nil, &Error{ErrOutcomeUnknown, "an attempt may have created the lock's key", ctx.Err()}
 			}
