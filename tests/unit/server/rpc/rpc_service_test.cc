@@ -19,6 +19,7 @@
 #include "kv739/v1/kv.grpc.pb.h"
 #include "server/frontend/grpc/operation_codec.h"
 #include "server/os/listen_address.h"
+#include "server/rpc/grpc_status.h"
 #include "tests/support/requests.h"
 #include "tests/unit/server/rpc/rpc_fakes.h"
 
@@ -273,6 +274,29 @@ TEST_F(RpcServiceTest, ErrorsAreStatusesWithTheErrorInTheTrailer) {
     EXPECT_EQ(error.map_epoch(), 8u);
     EXPECT_EQ(error.group(), 2u);
   }
+}
+
+TEST_F(RpcServiceTest, RejectionsBeforeDecodingHaveTheTrailerToo) {
+  Start();
+  const auto code_of = [this](const v1::TxnRequest& request, bool stranger) {
+    grpc::ClientContext context;
+    SetPatience(&context);
+    if (stranger) context.AddMetadata("kv739-cluster", "another");
+    v1::TxnResponse response;
+    EXPECT_FALSE(stub_->Txn(&context, request, &response).ok());
+    v1::Error error;
+    for (const auto& [name, value] : context.GetServerTrailingMetadata()) {
+      if (name != kErrorTrailer) continue;
+      EXPECT_TRUE(error.ParseFromString({value.data(), value.size()}));
+    }
+    return error.code();
+  };
+  v1::TxnRequest request;
+  EXPECT_EQ(code_of(request, true), v1::UNAVAILABLE);
+  for (int n = 0; n <= kMaxRequestFields; ++n)
+    v1::TxnRequest::GetReflection()->MutableUnknownFields(&request)->AddVarint(
+        100, 0);
+  EXPECT_EQ(code_of(request, false), v1::INVALID_ARGUMENT);
 }
 
 TEST_F(RpcServiceTest, ManyCallsAtOnceGrowThePoolAndBeyondItAreRefused) {
@@ -930,6 +954,66 @@ TEST_F(RpcForwardTest, WhatOthersHaveToAnswerIsForwardedWhole) {
     EXPECT_TRUE(status.ok()) << status.error_message();
     EXPECT_EQ(response_.version(), 12u);
   }
+}
+
+TEST_F(RpcForwardTest, OnlyACallForAKnownOtherLeaderSkipsTheHandler) {
+  const auto group_of_forwarded_call = [this] {
+    raft::GroupId group;
+    std::thread answerer([&] {
+      const ForwardedCall call = forwarder_.Take();
+      group = call.operation.group;
+      call.caller->Deliver(kv::Result());
+    });
+    EXPECT_TRUE(PutWith("true").ok());
+    answerer.join();
+    return group;
+  };
+  const raft::GroupId named_by_handler(3);
+  handler_.SetLeader(raft::GroupId(0), raft::NodeId(2));
+  request_.mutable_id()->set_session(uint64_t{3} << 40 | 9);
+  EXPECT_EQ(group_of_forwarded_call(), named_by_handler) << "the key has moved";
+  request_.mutable_id()->set_session(9);
+  EXPECT_EQ(group_of_forwarded_call(), raft::GroupId(0));
+  EXPECT_EQ(PutWith("false").error_code(), grpc::StatusCode::UNAVAILABLE);
+  handler_.SetLeader(raft::GroupId(0), TestOptions().transport.self);
+  EXPECT_EQ(group_of_forwarded_call(), named_by_handler);
+}
+
+TEST_F(RpcForwardTest, AReadAcrossGroupsStartsInOneThatThisServerLeads) {
+  const auto map = std::make_shared<kv::ClusterMap>(*handler_.map());
+  map->slots[map->SlotOf("here")] = raft::GroupId(1);
+  handler_.SetMap(map);
+  handler_.SetLeader(raft::GroupId(0), raft::NodeId(2));
+  handler_.SetLeader(raft::GroupId(1), TestOptions().transport.self);
+  std::string home;
+  handler_.SetAnswer([&home](const Operation& operation) {
+    home = operation.key;
+    return kv::Failure(kv::Code::kNotLeader, "no longer");
+  });
+  v1::TxnRequest read;
+  read.set_forward(true);
+  for (const char* key : {"there", "here"}) {
+    v1::ExecuteRequest* const get = read.add_then_operations();
+    get->set_action(v1::ExecuteRequest::GET);
+    get->set_key(key);
+  }
+  const auto home_of_read = [&] {
+    std::thread answerer([&] {
+      const ForwardedCall call = forwarder_.Take();
+      EXPECT_EQ(call.operation.key, "there");
+      call.caller->Deliver(kv::Failure(kv::Code::kOverloaded, "busy"));
+    });
+    grpc::ClientContext context;
+    SetPatience(&context);
+    v1::TxnResponse response;
+    EXPECT_EQ(stub_->Txn(&context, read, &response).error_message(), "busy");
+    answerer.join();
+    handler_.Sync();
+    return std::exchange(home, "");
+  };
+  EXPECT_EQ(home_of_read(), "here");
+  read.set_reserve(1);
+  EXPECT_EQ(home_of_read(), "") << "the first key chooses the reservation";
 }
 
 TEST_F(RpcForwardTest, ARefusalFromThereIsTheAnswer) {
