@@ -5,6 +5,7 @@
 
 #include "kv/request/request_keys.h"
 #include "kv/request/transaction.h"
+#include "raft/planted.h"
 
 namespace kv739::kv {
 
@@ -35,8 +36,16 @@ void Pacer::Measure(Share share, Mark mark, Micros now, bool retried) {
     // The path has become slower if even the smallest window misses the target.
     const bool slower = drained < kLeastWindow + kLargeValueBytes &&
                         (base_ == 0 || latency_ > target());
-    base_ = std::min(latency_, slower ? kLongestBase : base_);
-    if (drained < kLeastWindow + share.cost) base_at_ = now;
+    const Micros before =
+        std::exchange(base_, std::min(latency_, slower ? kLongestBase : base_));
+    // The write may have shared its message with many later ones, as at a new
+    // leader. So one that begins afterwards has to confirm a higher base.
+    if (base_ > before && !KV739_PLANTED(V6_one_slow_write_widens_the_window)) {
+      base_due_ = now;
+    } else if (drained < kLeastWindow + share.cost &&
+               (now < base_due_ || mark.since >= base_due_)) {
+      base_due_ = now + kBaseLifetime;
+    }
   }
   const auto fits = static_cast<uint64_t>(static_cast<double>(drained) *
                                           static_cast<double>(target()) /

@@ -153,7 +153,7 @@ class Pacer {
   void WatchQueue(Micros now);
   // A full window hides that the path has become quicker, so it is drained.
   bool NeedsBase(Micros now) const {
-    return 4 * base_ > options_.target && now > base_at_ + kBaseLifetime &&
+    return 4 * base_ > options_.target && now >= base_due_ &&
            waiting_.total() > 0;
   }
 
@@ -170,8 +170,8 @@ class Pacer {
   Mark current_;
   Micros latency_ = 0;
   Micros drains_until_ = 0;
-  Micros base_ = 0;  // the latency of a write that has little ahead of it
-  Micros base_at_ = 0;
+  Micros base_ = 0;      // the latency of a write that has little ahead of it
+  Micros base_due_ = 0;  // when it has to be measured again
   bool overloaded_ = false;
 };
 

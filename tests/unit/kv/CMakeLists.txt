@@ -14,7 +14,8 @@ kv739_tests(kv_cluster_tests PREFIX kv_
   TESTS cluster/cluster_file_test.cc cluster/find_cluster_test.cc cluster/cluster_map_test.cc
     cluster/ring_test.cc cluster/find_security_test.cc net/principal_test.cc net/stream_test.cc
     request/request_frames_test.cc request/transaction_request_test.cc net/tls_reload_test.cc
-    request/batch_run_test.cc request/key_walk_test.cc request/update_test.cc collection/collection_elements_test.cc
+    request/batch_run_test.cc request/key_walk_test.cc request/update_test.cc request/pacer_test.cc
+    collection/collection_elements_test.cc
     net/tls_context_test.cc cluster/supervisor_protocol_test.cc cluster/slot_plan_test.cc cluster/work_plan_test.cc
     directory/namespace_change_test.cc net/outgoing_frame_test.cc base/text_encoding_test.cc
   COVERS kv/ kv/cluster/ kv/net/
