@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/backup/cluster.h"
 #include "kv/feed/feed_writer.h"
+#include "server/replica/replica.h"
 #include "tests/simulation/machine/sim_clients.h"
 #include "tests/simulation/machine/sim_net.h"
 #include "tests/simulation/workloads/world_applications.h"
@@ -217,6 +218,13 @@ void Cuts::CheckPauseEnds(raft::GroupId group) {
       world_->profile().has(Fault::kSlowSyncs) || random_.Chance(1, 2)) {
     return;
   }
+  // A deposed leader may have paused. Its successor holds all writes while it
+  // compares the voters' dates, which takes a second if they differ.
+  bool is_ready = false;
+  leader->host()->ForEachReplica([&](const server::Replica& replica) {
+    if (replica.group() == group) is_ready = !replica.Stats().catching_up;
+  });
+  if (!is_ready) return;
   const SeenReplica before = *leader->Seen(group);
   const auto answered = std::make_shared<bool>(false);
   kv::Request write;
