@@ -14,6 +14,7 @@
 #include <filesystem>
 #include <memory>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -21,6 +22,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/synchronization/mutex.h"
 #include "kv/base/log_privacy.h"
+#include "kv/base/thread.h"
 #include "kv/cluster/cluster_file.h"
 #include "kv/cluster/supervisor_protocol.h"
 #include "server/base/notification.h"
@@ -364,6 +366,26 @@ absl::StatusOr<Configuration> Configure(const CommandLine& line) {
                    "server to a running one, use --join"));
 }
 
+// Reports a wait if it lives for long. The configuration's names are looked up
+// in turn, and each may take the resolver's whole timeout.
+class SlowLookupReport {
+ public:
+  ~SlowLookupReport() {
+    done_.Notify();
+    thread_.join();
+  }
+
+ private:
+  Notification done_;
+  std::thread thread_ = StartThread([this] {
+    if (done_.WaitForNotificationWithTimeout(absl::Seconds(2))) return;
+    ReportWait(
+        "waiting for DNS: the servers' names are still being looked up; check "
+        "the name servers in /etc/resolv.conf",
+        absl::Minutes(10));
+  });
+};
+
 // Returns false if the process is asked to stop instead.
 bool PauseBeforeStart() {
   sigset_t stops;
@@ -396,15 +418,22 @@ int Main(int argc, const char* const* argv) {
       names_host && name != nullptr && *name != '\0') {
     line->listen = name;
   }
-  auto found = Configure(*line);
   // The files can be checked on any host.
   const bool runs = line->action != CommandLine::Action::kPrintSettings;
-  for (std::string why;
-       runs && found.ok() && !(why = WhyHostWaits(*line, *found)).empty();) {
+  absl::StatusOr<Configuration> found;
+  const auto configure = [&] {
+    found = Configure(*line);
+    return runs && found.ok() ? WhyHostWaits(*line, *found) : "";
+  };
+  std::string why;
+  {
+    const SlowLookupReport report;
+    why = configure();
+  }
+  for (; !why.empty(); why = configure()) {
     // Each name may take the resolver's whole timeout.
     ReportWait(why, absl::Minutes(10));
     if (!PauseBeforeStart()) return kExitStopped;
-    found = Configure(*line);
   }
   if (!found.ok()) return Complain(found.status(), kExitUsage);
   if (runs && !found->obstacle.empty()) {

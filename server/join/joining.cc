@@ -111,14 +111,6 @@ absl::Status WriteFiles(const StartStep& step, DataDirectory* directory) {
   return status.ok() || resumes ? status : WithExit(status, kExitDirectory);
 }
 
-// Whether `path` now leads to the directory of another server than the open
-// one.
-bool IsCovered(const DataDirectory& open, const std::string& path) {
-  const absl::StatusOr<Identity> there = DataDirectory::ReadIdentity(path);
-  return there.ok() && (!open.has_identity() ||
-                        there->incarnation != open.identity().incarnation);
-}
-
 // Does the steps of `machine`, and stores its decision in `membership`.
 absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
                    const ServerQuestions& questions, Membership* membership) {
@@ -126,9 +118,9 @@ absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
   std::unique_ptr<Presence> presence;
   InquiryThreads inquiries(questions);
   for (StartEvent event;;) {
-    if (IsCovered(*directory, config.data_dir)) {
-      return AsPassing(absl::UnavailableError(
-          absl::StrCat("a disk has been mounted at ", config.data_dir)));
+    if (absl::Status s = CheckNotCovered(*directory, config.data_dir);
+        !s.ok()) {
+      return s;
     }
     if (const auto call = presence ? presence->Called() : std::nullopt) {
       machine->OnCall(*call);
@@ -177,6 +169,17 @@ absl::Status Drive(StartMachine* machine, const MembershipConfig& config,
 }
 
 }  // namespace
+
+absl::Status CheckNotCovered(const DataDirectory& open,
+                             const std::string& path) {
+  const absl::StatusOr<Identity> there = DataDirectory::ReadIdentity(path);
+  if (!there.ok() || (open.has_identity() &&
+                      there->incarnation == open.identity().incarnation)) {
+    return absl::OkStatus();
+  }
+  return AsPassing(absl::UnavailableError(
+      absl::StrCat("a disk has been mounted at ", path)));
+}
 
 absl::Status WaitForOwnName(const MembershipConfig& config) {
   const kv::Address& self = config.listen;

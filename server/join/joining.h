@@ -40,6 +40,8 @@ class Presence {
   virtual void Explain(const std::string& why) = 0;
   // The latest call of a member; one with a map is preferred.
   virtual std::optional<MemberCall> Called() const { return std::nullopt; }
+  // The numeric addresses that it listens on.
+  virtual std::vector<std::string> Addresses() const { return {}; }
 };
 
 // Block, up to the timeout. Any thread, several at once.
@@ -92,6 +94,11 @@ absl::Status Join(const MembershipConfig& config,
 absl::StatusOr<MapHolder::Map> ReadOwnMap(const DataDirectory& directory);
 
 // ---- the server that is asked ----
+
+// An error if `path` now leads to the directory of another server than the open
+// one.
+absl::Status CheckNotCovered(const DataDirectory& open,
+                             const std::string& path);
 
 // `incarnation` is that of the one that asks; 0: it has none.
 InquiryReply HandleInquiry(const MapHolder& maps, DataDirectory& own,

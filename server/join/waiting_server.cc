@@ -199,14 +199,17 @@ class WaitingServer : public Presence {
     LogInfo(EventType::kServer, "waiting for ",
             extra == nullptr ? "the other servers" : "a start request",
             ", bound to ", absl::StrJoin(listening->addresses, ", "));
+    addresses_ = std::move(listening->addresses);
     return absl::OkStatus();
   }
 
   void Explain(const std::string& why) override { reason_.Set(why); }
   std::optional<MemberCall> Called() const override { return calls_.Latest(); }
+  std::vector<std::string> Addresses() const override { return addresses_; }
 
  private:
   const std::shared_ptr<const Access> access_;
+  std::vector<std::string> addresses_;
   Reason reason_;
   MemberCalls calls_;
   InquiryService inquiries_;

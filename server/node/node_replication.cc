@@ -12,6 +12,7 @@
 #include "server/config/store_sizes.h"
 #include "server/host/host_options.h"
 #include "server/host/reader_jobs.h"
+#include "server/join/joining.h"
 #include "server/join/node_questions.h"
 #include "server/log/logging.h"
 #include "server/membership/map_events.h"
@@ -188,6 +189,12 @@ absl::Status NodeReplication::StartHost() {
 }
 
 void NodeReplication::LookAfter() {
+  // New files would go to the other disk, so there is no graceful stop.
+  if (absl::Status s =
+          CheckNotCovered(*directory_, config_.membership.data_dir);
+      !s.ok()) {
+    StartAfresh(s);
+  }
   storage_->LookAfter();
   if (const auto step = address_keeper_->Step(); !step.ok())
     DieOf(step.status());

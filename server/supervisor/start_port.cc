@@ -19,6 +19,7 @@
 #include "server/join/node_questions.h"
 #include "server/join/waiting_server.h"
 #include "server/membership/map_file.h"
+#include "server/os/address_watch.h"
 #include "server/os/bind_address.h"
 #include "server/os/local_address.h"
 #include "server/rpc/admin_service.h"
@@ -80,6 +81,7 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
     auto listener = StartWaitingServer(*address, {}, 0, access_, this);
     if (!listener.ok()) return listener.status();
     listener_ = *std::move(listener);
+    watch_.emplace(*address, listener_->Addresses());
     monitor_.emplace(access_, std::make_shared<ReloadTrigger>());
     return absl::OkStatus();
   }
@@ -89,6 +91,10 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
     if (!found.ok()) return false;
     const absl::StatusOr<std::string> address = ListenAddress(*found);
     return address.ok() && ChoicesOf(found->settings, *address) == opened_with_;
+  }
+
+  bool LacksAddress() override {
+    return watch_ && !watch_->Look(MonotonicTime()).gained.empty();
   }
 
  private:
@@ -205,6 +211,7 @@ class GrpcStartPort : public StartPort, private v1::Admin::Service {
   AuditLog log_;
   std::shared_ptr<const Access> access_;
   std::optional<SecurityMonitor> monitor_;  // reloads the TLS files
+  std::optional<AddressWatch> watch_;
   std::unique_ptr<Presence> listener_;
 };
 

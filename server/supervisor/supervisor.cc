@@ -123,9 +123,9 @@ class Supervisor {
       child.waits = config_.stays;
     }
     while (Running() > 0 || (Waiting() && !signals_.stopping())) {
-      const bool all_open = OpenStartPorts();
+      const bool looks_again = OpenStartPorts();
       ReportReadiness();
-      Wait(signal_fd, all_open ? -1 : kRetryPortMs);
+      Wait(signal_fd, looks_again ? kRetryPortMs : -1);
     }
     ::close(signal_fd);
     LogInfo(EventType::kServer, "All servers have exited");
@@ -159,13 +159,19 @@ class Supervisor {
   }
 
   // A port stays open after the start, whose response is still to be sent. It
-  // is opened again at the next stop only if the settings have changed, because
-  // closing it waits for its calls, which in turn wait for this thread.
-  // Returns false if one has to be tried again.
+  // is opened again only if the settings or the name's addresses have changed,
+  // because closing it waits for its calls, which in turn wait for this thread.
+  // Returns true if one has to be tried or watched further.
   bool OpenStartPorts() {
-    bool all_open = true;
-    if (!config_.read || socket_ == nullptr) return all_open;
+    bool looks_again = false;
+    if (!config_.read || socket_ == nullptr) return looks_again;
     for (Child& child : children_) {
+      if (child.pid == 0 && child.port != nullptr &&
+          child.port->LacksAddress()) {
+        child.port = nullptr;
+        child.needs_port = true;
+      }
+      looks_again |= child.pid == 0;
       const bool outlives = Waiting() || Running() > (child.pid != 0 ? 1 : 0);
       if (!outlives || signals_.stopping() ||
           !std::exchange(child.needs_port, false) ||
@@ -179,13 +185,13 @@ class Supervisor {
         continue;
       }
       child.needs_port = true;
-      all_open = false;
+      looks_again = true;
       static LogLimit limit(60);
       if (uint64_t left_out = 0; !limit.Admit(&left_out)) continue;
       LogWarn(EventType::kServer, "Cannot open the start port of ",
               child.server.address, ": ", port.status().message());
     }
-    return all_open;
+    return looks_again;
   }
 
   size_t Running() const {

@@ -51,6 +51,9 @@ class StartPort {
 
   // Whether Open() would now choose the same address and TLS settings.
   virtual bool IsCurrent() const = 0;
+  // Whether its name has gained an address that it does not listen on. Each
+  // call continues the lookups (AddressWatch), and none blocks.
+  virtual bool LacksAddress() = 0;
 };
 
 struct SupervisorConfig {

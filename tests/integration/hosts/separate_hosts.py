@@ -533,10 +533,11 @@ class Changes(HostsCase):
         db1.start_service()
         db1.service.says("joined the cluster")
         self.has_color()
-        db1.stop_service()
         db1.run(mount)
-        for _ in range(2):
-            db1.start_service()
+        db1.service.says("a disk has been mounted")
+        for is_restart in (False, True):
+            if is_restart:
+                db1.start_service()
             self.assertEqual(db1.service.says("No data was deleted").wait(fixture.TIMEOUT_S), 2)
             self.assertNotIn("deleted the replica", db1.service.output())
         db1.run(f"umount {data}")
