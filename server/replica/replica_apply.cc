@@ -62,11 +62,11 @@ absl::Status Replica::ApplyCommitted(size_t* allowed, Turn& turn) {
       break;
     }
     // A leader has held the space of its own entries. Reads need those of
-    // earlier leaders too, so it waits for space only if others can take over.
+    // earlier leaders too, so it waits for space only if another can take over.
     // An entry that names no key needs none.
     const bool may_wait =
         !core_->IsLeader() || (unapplied_.front().term < core_->term() &&
-                               snapshots_->OthersHaveRoom());
+                               snapshots_->SuccessorHasRoom());
     const bool keyless =
         turn.disk_low && may_wait && !kv::NamesKeys(unapplied_.front());
     machine_->set_needs_room(may_wait && !keyless &&

@@ -174,15 +174,28 @@ void ReplicaSnapshots::DiscardOldCopy() {
       });
 }
 
-bool ReplicaSnapshots::OthersHaveRoom() const {
+bool ReplicaSnapshots::HasRoom(raft::NodeId other) const {
   DirectoryClient& directory = *replica_->context_.loop->directory;
+  return directory.IsThere(other) && !directory.rooms().IsAtFloor(other);
+}
+
+bool ReplicaSnapshots::OthersHaveRoom() const {
   const std::vector<raft::NodeId>& voters =
       replica_->machine_->configuration().voters;
   const auto others = std::ranges::count_if(voters, [&](raft::NodeId voter) {
-    return voter != replica_->options_.self && directory.IsThere(voter) &&
-           !directory.rooms().IsAtFloor(voter);
+    return voter != replica_->options_.self && HasRoom(voter);
   });
   return 2 * others > std::ssize(voters);
+}
+
+// One is enough, because a follower without room still votes, and accepts the
+// entry that begins a term.
+bool ReplicaSnapshots::SuccessorHasRoom() const {
+  if (KV739_PLANTED(D7_new_leader_fills_its_disk)) return OthersHaveRoom();
+  return std::ranges::any_of(
+      replica_->core_->Status().peers, [this](const raft::PeerProgress& peer) {
+        return !peer.learner && !peer.needs_snapshot && HasRoom(peer.id);
+      });
 }
 
 void ReplicaSnapshots::OnDamage(absl::string_view what, Turn& turn) {

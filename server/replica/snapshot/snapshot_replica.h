@@ -99,8 +99,8 @@ class ReplicaSnapshots {
            receiver_.state() == SnapshotReceiver::State::kIdle;
   }
   void AddStats(ReplicaStats* stats) const;
-  // Whether enough other voters for a majority have disk space.
-  bool OthersHaveRoom() const;
+  // Of a leader: whether a voter that has disk space could take over.
+  bool SuccessorHasRoom() const;
 
  private:
   // Putting a snapshot in place:
@@ -143,6 +143,9 @@ class ReplicaSnapshots {
   void LeaveService(Fault fault, Turn& turn);
   void ReturnToService();
   void AskSomebodyToLead();
+  bool HasRoom(raft::NodeId other) const;
+  // Whether enough other voters for a majority have disk space.
+  bool OthersHaveRoom() const;
 
   const SnapshotContext* const context_;
   Replica* const replica_;

@@ -178,7 +178,8 @@ class MemoryEngineImpl : public MemoryEngine {
 
   Backlog backlog() const override { return reported_backlog; }
   absl::Status Apply(Batch* batch) override {
-    if (stalled) return absl::ResourceExhaustedError("stalled");
+    if (stalled || (is_full && batch->needs_room))
+      return absl::ResourceExhaustedError("stalled");
     const std::lock_guard lock(mutex_);
     if (*holders_ > 0) Use(std::make_shared<Map>(*map_));
     static_cast<MemoryBatch*>(batch)->ApplyTo(map_.get());

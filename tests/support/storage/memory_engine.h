@@ -27,6 +27,7 @@ class MemoryEngine : public Engine {
   }
 
   bool stalled = false;  // Apply() fails as with full write buffers
+  bool is_full = false;  // the same, only for a batch that needs room
   Backlog reported_backlog = Backlog::kNone;
 
  private:

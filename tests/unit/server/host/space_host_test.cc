@@ -194,5 +194,24 @@ TEST_F(SpaceHostTest, AFollowerThatCannotApplyTakesASnapshot) {
   EXPECT_GE(cluster_->Stats(follower).replicas.at(0).core.applied, goal);
 }
 
+TEST_F(SpaceHostTest, ANewLeaderLeavesItsBacklogToOneVoterWithRoom) {
+  const int leader = cluster_->ElectLeader(Group(0));
+  const auto node = [leader](int n) { return (leader + n) % 5; };
+  const auto applied = [&] {
+    return cluster_->Stats(node(1)).replicas.at(0).core.applied;
+  };
+  // Of the three servers that remain, only the full one has the write.
+  cluster_->engine(node(1))->is_full = true;
+  for (const int n : {2, 3}) cluster_->Isolate(node(n), true);
+  ASSERT_TRUE(Put(KeyIn(0), "v").ok());
+  const raft::Index before = applied();
+  for (const int n : {0, 4}) cluster_->Crash(node(n));
+  for (const int n : {2, 3}) cluster_->Isolate(node(n), false);
+  ASSERT_EQ(cluster_->ElectLeader(Group(0)), node(1));
+  cluster_->Tick(300);
+  EXPECT_EQ(applied(), before);
+  EXPECT_EQ(Get(KeyIn(0)).value, "v");
+}
+
 }  // namespace
 }  // namespace kv739::server
