@@ -80,6 +80,7 @@ Core::Core(const Options& options, InitialState state, Random* random)
     if (entry.kind != EntryKind::kConfiguration) continue;
     configurations_.push_back({i, *DecodeConfiguration(*entry.data)});
   }
+  if (state.in_doubt) doubt_ = Doubt();
   ResetElectionTimer();
 }
 
@@ -167,7 +168,7 @@ void Core::Persisted(const PersistedPosition& position) {
   } else if (auto* candidate = std::get_if<Candidate>(&role_)) {
     // Our own vote counts now that it cannot be forgotten (section 5.2).
     if (!candidate->pre_vote && vote_ == self()) {
-      candidate->Record(self(), true);
+      candidate->Record(self(), true, in_doubt());
       CountCandidateVotes();
     }
   }

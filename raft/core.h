@@ -30,6 +30,7 @@
 //   fitness.cc      replicas that must not lead
 //   disk_stall.cc   leaders whose disk hangs
 //   health.cc       members that lag, slow links and a leader's slow disk
+//   doubt.cc        replicas whose disk may be an old copy
 //   recovery.cc     the survivor of a lost majority
 #ifndef KV739_RAFT_CORE_H_
 #define KV739_RAFT_CORE_H_
@@ -76,6 +77,8 @@ struct InitialState {
   // The entries (applied, last_index]; the core keeps what is not applied in
   // memory always.
   std::vector<Entry> entries;
+  // All of this may be from an old copy of the disk (raft/doubt.cc).
+  bool in_doubt = false;
 };
 
 // What a leader knows of another member; for status and metrics.
@@ -263,6 +266,8 @@ class Core {
     const auto* leader = std::get_if<Leader>(&role_);
     return leader != nullptr && leader->transfer.has_value();
   }
+  // As InitialState::in_doubt, until the durable state has caught up.
+  bool in_doubt() const { return doubt_.has_value(); }
   Term term() const { return term_; }
   NodeId leader() const;
   Index applied() const { return log_.applied(); }
@@ -286,6 +291,12 @@ class Core {
   struct ConfigurationAt {
     Index index;
     Configuration configuration;
+  };
+
+  // What a replica in doubt knows about the leader of its term.
+  struct Doubt {
+    bool voted = false;  // for it, since the start
+    uint64_t observed_ticks = 0;
   };
 
   // ---- core.cc ----
@@ -410,6 +421,14 @@ class Core {
   // ---- disk_stall.cc ----
   void TickDiskStall();
 
+  // ---- doubt.cc ----
+  // Of a candidate that has a majority: whether it needs further votes.
+  bool DoubtDelaysElection() const;
+  // For each message of the leader. False: it gets no response yet.
+  bool ObserveLeader();
+  // False: the log may differ from the leader's up to the heartbeat's commit.
+  bool VerifyCommit(NodeId from, const Heartbeat& message);
+
   // ---- health.cc ----
   bool Counts(const Progress& peer) const;
   void TickHealth();
@@ -454,6 +473,7 @@ class Core {
   bool was_behind_ = false;  // as a heartbeat has said
   bool stalled_alone_ = false;
   uint64_t dropped_ = 0;
+  std::optional<Doubt> doubt_;
   std::optional<Contradiction> contradiction_;
   uint64_t contradicted_at_ = 0;  // first
   Ready ready_;                   // being collected

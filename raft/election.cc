@@ -88,7 +88,7 @@ void Core::StartPreVote() {
   Candidate candidate;
   candidate.pre_vote = true;
   // A pre-vote promises nothing and need not be durable.
-  candidate.Record(self(), true);
+  candidate.Record(self(), true, in_doubt());
   role_ = std::move(candidate);
   ResetElectionTimer();
   AskForVotes(/*pre_vote=*/true, /*transfer=*/false);
@@ -98,6 +98,7 @@ void Core::StartPreVote() {
 void Core::EnterTerm(Term term) {
   term_ = term;
   vote_ = NodeId();
+  if (doubt_) doubt_ = Doubt();
   // What was to be acknowledged to an earlier leader may be cut off before it
   // is on disk.
   std::erase_if(ready_.send_after_persist, [](const Envelope& e) {
@@ -131,6 +132,7 @@ void Core::CountCandidateVotes() {
   const VoteOutcome outcome = CountVotes(
       configuration(), [&](NodeId node) { return candidate.VoteOf(node); });
   if (outcome == VoteOutcome::kPending) return;
+  if (outcome == VoteOutcome::kWon && DoubtDelaysElection()) return;
   if (outcome == VoteOutcome::kLost) {
     KV739_PROBE(raft_election_is_lost);
     StepDown(RoleReason::kElectionLost);
@@ -169,18 +171,21 @@ void Core::OnRequestVote(NodeId from, const RequestVote& m) {
   const bool granted = may_vote && log_.IsUpToDate(m.last);
   if (m.pre_vote) {
     // A granted one names the term that was asked about; a refused one ours.
-    Send(from, RequestVoteResponse{granted ? m.term : term_, true, granted});
+    Send(from, RequestVoteResponse{granted ? m.term : term_, true, granted,
+                                   in_doubt()});
     return;
   }
   if (granted) {
     vote_ = from;
     // A candidate gets its time before we try ourselves.
     election_elapsed_ = 0;
+    if (doubt_) doubt_->voted = true;
   }
+  const RequestVoteResponse response{term_, false, granted, in_doubt()};
   if (KV739_PLANTED(E3_vote_answered_before_the_disk)) {
-    return Send(from, RequestVoteResponse{term_, false, granted});
+    return Send(from, response);
   }
-  SendAfterPersist(from, RequestVoteResponse{term_, false, granted});
+  SendAfterPersist(from, response);
 }
 
 void Core::OnRequestVoteResponse(NodeId from, const RequestVoteResponse& m) {
@@ -196,7 +201,7 @@ void Core::OnRequestVoteResponse(NodeId from, const RequestVoteResponse& m) {
     return;
   }
   if (!configuration().IsVoter(from)) return Drop();
-  candidate->Record(from, m.granted);
+  candidate->Record(from, m.granted, m.in_doubt);
   CountCandidateVotes();
 }
 
@@ -240,6 +245,7 @@ void Core::BecomeLeader() {
   if (bytes > 0) leader.uncommitted.Add(log_.last(), bytes);
   leader.commits.emplace_back(now_, log_.committed());
   has_counted_ = true;
+  doubt_.reset();
   role_ = std::move(leader);
   ready_.role_changes.push_back(
       {Role::kCandidate, soft_state(), RoleReason::kElectionWon, NodeId()});
@@ -272,8 +278,9 @@ bool Core::AcceptLeader(NodeId from, Term term) {
         term > term_ ? RoleReason::kHigherTerm : RoleReason::kLeaderFound,
         from);
   }
+  const bool follows = !doubt_ || ObserveLeader();
   election_elapsed_ = 0;
-  return true;
+  return follows;
 }
 
 bool Core::QuorumHeardWithin(uint64_t ticks) const {

@@ -1,5 +1,6 @@
 // Whether members do their work in time, which answering heartbeats does not
-// show. Not from the thesis; nothing that is safe depends on it.
+// show. Not from the thesis. Of all that is safe, only the end of a doubt
+// (doubt.cc) depends on it.
 #include <algorithm>
 #include <utility>
 

@@ -28,6 +28,7 @@ struct RequestVoteResponse {
   Term term;
   bool pre_vote = false;
   bool granted = false;
+  bool in_doubt = false;  // the voter is; see raft/doubt.cc
 };
 
 // Replicates `entries` behind `previous` (paper section 5.3).

@@ -135,7 +135,7 @@ void Core::OnHeartbeat(NodeId from, const Heartbeat& m) {
     return;
   }
   if (!AcceptLeader(from, m.term)) return;
-  if (m.commit > log_.last()) {
+  if ((doubt_ && !VerifyCommit(from, m)) || m.commit > log_.last()) {
     Drop();  // still a sign of life, and answered
   } else {
     log_.CommitTo(m.commit);

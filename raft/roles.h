@@ -27,10 +27,13 @@ struct Follower {
 struct Candidate {
   bool pre_vote = false;
   std::vector<std::pair<NodeId, bool>> votes;
+  std::vector<NodeId> in_doubt;  // of those voters
 
   // The first answer counts.
-  void Record(NodeId from, bool granted) {
-    if (!VoteOf(from)) votes.emplace_back(from, granted);
+  void Record(NodeId from, bool granted, bool is_in_doubt) {
+    if (VoteOf(from)) return;
+    votes.emplace_back(from, granted);
+    if (is_in_doubt) in_doubt.push_back(from);
   }
   std::optional<bool> VoteOf(NodeId node) const {
     for (const auto& [id, granted] : votes) {

@@ -16,17 +16,21 @@ using Attempt = kv::GroupHoldings::Attempt;
 bool CanWin(const Survey::Replica& candidate,
             const std::vector<Survey::Replica>& replicas) {
   const kv::SurveyedReplica& own = *candidate.state;
-  const auto votes = [&](raft::NodeId voter) {
-    return absl::c_any_of(replicas, [&](const Survey::Replica& other) {
-      const raft::LogPosition last = other.state->last;
-      return other.server == voter &&
-             std::tie(last.term, last.index) <=
-                 std::tie(own.last.term, own.last.index);
-    });
-  };
+  // As in raft/doubt.cc.
   const auto has_majority = [&](const std::vector<raft::NodeId>& voters) {
-    return 2 * static_cast<size_t>(absl::c_count_if(voters, votes)) >
-           voters.size();
+    size_t granted = 0;
+    size_t trusted = 0;
+    for (const Survey::Replica& other : replicas) {
+      const raft::LogPosition last = other.state->last;
+      if (absl::c_linear_search(voters, other.server) &&
+          std::tie(last.term, last.index) <=
+              std::tie(own.last.term, own.last.index)) {
+        ++granted;
+        trusted += other.state->in_doubt ? 0 : 1;
+      }
+    }
+    return 2 * trusted > voters.size() ||
+           (granted > 0 && granted == voters.size());
   };
   return own.fault.empty() && has_majority(own.voters) &&
          (own.outgoing.empty() || has_majority(own.outgoing));

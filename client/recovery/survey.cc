@@ -21,6 +21,11 @@ absl::StatusOr<kv::SurveyReport> DecodeReport(
     return absl::InvalidArgumentError(
         "malformed response; use the kv739 of the servers' release");
   }
+  for (kv::SurveyedReplica& replica : report->replicas) {
+    constexpr absl::string_view kPrefix = kv::SurveyedReplica::kInDoubt;
+    replica.in_doubt = replica.fault.starts_with(kPrefix);
+    if (replica.in_doubt) replica.fault.erase(0, kPrefix.size());
+  }
   return *std::move(report);
 }
 

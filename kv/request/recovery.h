@@ -105,6 +105,10 @@ std::string DescribeRecoveryRequest(absl::string_view bytes);
 // ---- responses, encoded by kv/base/fields.h ----
 
 struct SurveyedReplica {
+  // Begins the fault of a replica in doubt (raft/doubt.cc), for which the
+  // released format has no field. TakeSurvey() moves it to `in_doubt`.
+  static constexpr char kInDoubt[] = "its server is changing its address. ";
+
   raft::GroupId group;
   raft::Term term;
   raft::LogPosition last;  // of its Raft log
@@ -118,6 +122,7 @@ struct SurveyedReplica {
   raft::LogPosition highest_mentioned;
   std::string fault;  // empty: none
   std::vector<BackupInfo> backups;
+  bool in_doubt = false;
 
   static auto Fields(auto& self) {
     return std::tie(self.group, self.term, self.last, self.commit, self.applied,

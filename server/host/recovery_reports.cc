@@ -82,7 +82,8 @@ kv::SurveyedReplica SurveyReplica(const Replica& replica) {
   surveyed.outgoing = stats.core.configuration.outgoing;
   surveyed.last_version = machine.last_version();
   surveyed.highest_mentioned = HighestMentioned(machine.transactions());
-  if (stats.out_of_service) surveyed.fault = stats.fault;
+  if (replica.core().in_doubt()) surveyed.fault = kv::SurveyedReplica::kInDoubt;
+  if (stats.out_of_service) surveyed.fault += stats.fault;
   for (const kv::NamedSubscription& named : machine.feed().table().named()) {
     surveyed.backups.push_back(named.info);
   }

@@ -13,7 +13,9 @@ namespace kv739::server {
 
 AddressKeeper::AddressKeeper(Parts parts)
     : parts_(std::move(parts)),
-      from_(parts_.maps->Get()->FindNode(parts_.self.id)->address) {}
+      from_(parts_.maps->Get()->FindNode(parts_.self.id)->address),
+      saved_(parts_.directory->identity().address ==
+             parts_.self.address.ToString()) {}
 
 bool AddressKeeper::IsMoving() const {
   if (from_ == parts_.self.address || arrived_) return false;
@@ -33,12 +35,37 @@ MoveReplies AddressKeeper::replies() const {
   return replies_;
 }
 
+bool AddressKeeper::IsInDoubt(raft::GroupId group) const {
+  const std::lock_guard lock(mutex_);
+  return !saved_ && !caught_up_.contains(group);
+}
+
+void AddressKeeper::EndDoubt(raft::GroupId group) {
+  const std::lock_guard lock(mutex_);
+  caught_up_.insert(group);
+}
+
+std::optional<raft::GroupId> AddressKeeper::GroupInDoubt(
+    const kv::ClusterMap& map) const {
+  if (saved_) return std::nullopt;
+  for (const kv::GroupInfo& group : map.groups) {
+    if (group.Concerns(parts_.self.id) && IsInDoubt(group.id)) return group.id;
+  }
+  return std::nullopt;
+}
+
 std::string AddressKeeper::Problem() const {
+  const std::string moving =
+      absl::StrCat("it is moving to ", parts_.self.address.ToString());
+  const std::string objector = IsMoving() ? replies().objector : "";
+  const auto group = GroupInDoubt(*parts_.maps->Get());
+  if (objector.empty() && group) {
+    return absl::StrCat(moving, ", and has not caught up in group ",
+                        group->value(), "; ", kQuorumOfMove);
+  }
   if (!IsMoving()) return "";
-  const std::string objector = replies().objector;
   return absl::StrCat(
-      "it is moving to ", parts_.self.address.ToString(),
-      ", but the cluster map still has ", from_.ToString(),
+      moving, ", but the cluster map still has ", from_.ToString(),
       objector.empty()
           ? ""
           : absl::StrCat("; check that ", objector,
@@ -71,14 +98,15 @@ absl::StatusOr<bool> AddressKeeper::Step() {
     return false;
   }
   arrived_ = true;
+  if (GroupInDoubt(*map)) return false;
   if (absl::Status s = SaveAddress(); !s.ok()) return s;
   return true;
 }
 
 absl::Status AddressKeeper::SaveAddress() {
-  const std::string& before = parts_.directory->identity().address;
+  if (saved_.exchange(true)) return absl::OkStatus();
+  const std::string before = parts_.directory->identity().address;
   const std::string now = parts_.self.address.ToString();
-  if (before == now || saved_.exchange(true)) return absl::OkStatus();
   const absl::Status status = parts_.save_map()
                                   ? parts_.directory->SaveAddress(now)
                                   : absl::ResourceExhaustedError("");

@@ -4,6 +4,9 @@
 // next start repairs a crash between any two steps. See
 // docs/internals/identity.md, "Changing an address".
 //
+// A directory that moves may be an old copy, so its replicas are in doubt
+// (raft/doubt.cc). The old address in `identity` is the durable record of that.
+//
 // Threads: any.
 #ifndef KV739_SERVER_JOIN_ADDRESS_KEEPER_H_
 #define KV739_SERVER_JOIN_ADDRESS_KEEPER_H_
@@ -12,6 +15,8 @@
 #include <cstddef>
 #include <functional>
 #include <mutex>
+#include <optional>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -23,6 +28,11 @@
 #include "server/membership/map_holder.h"
 
 namespace kv739::server {
+
+// Tells an operator why a group may have no leader during a move.
+inline constexpr char kQuorumOfMove[] =
+    "its data could be an old copy, so a group needs a majority of servers "
+    "that are not moving, or else all of its servers";
 
 // What the servers that responded to an announcement of a move have said.
 struct MoveReplies {
@@ -47,6 +57,9 @@ class AddressKeeper {
   // has to be announced for so long.
   bool IsMoving() const;
   void OnAnnounced(MoveReplies replies);
+  // For HostOptions::is_in_doubt and HostOptions::end_doubt.
+  bool IsInDoubt(raft::GroupId group) const;
+  void EndDoubt(raft::GroupId group);
   // For the status; empty unless the server is moving.
   std::string Problem() const;
 
@@ -59,14 +72,17 @@ class AddressKeeper {
 
  private:
   MoveReplies replies() const;
+  // One of this server's groups, even if it has no replica of it yet.
+  std::optional<raft::GroupId> GroupInDoubt(const kv::ClusterMap& map) const;
   absl::Status SaveAddress();
 
   const Parts parts_;
   const kv::Address from_;  // in the map at the start
   std::atomic<bool> arrived_{false};
-  std::atomic<bool> saved_{false};
-  mutable std::mutex mutex_;  // guards replies_
+  std::atomic<bool> saved_;   // `identity` has the address, or is being written
+  mutable std::mutex mutex_;  // guards the two below
   MoveReplies replies_;
+  std::set<raft::GroupId> caught_up_;
 };
 
 // Why a server must not run at `own`, with the exit code.

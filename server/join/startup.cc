@@ -369,7 +369,11 @@ void Startup::OnMembers() {
   }
   if (IsMoving()) {
     Note(LogLevel::kInfo, EventType::kMembership,
-         absl::StrCat("moving from ", old.ToString(), " to ", listen()));
+         absl::StrCat(
+             "moving from ", old.ToString(), " to ", listen(),
+             IsAlone(*saved_, id)
+                 ? ""
+                 : absl::StrCat("; until it has caught up, ", kQuorumOfMove)));
   }
   Decide(StartDecision::Kind::kResume, saved_);
 }

@@ -2,6 +2,7 @@
 
 #include <time.h>
 
+#include <functional>
 #include <map>
 #include <utility>
 
@@ -174,6 +175,10 @@ absl::Status NodeReplication::StartHost() {
   options.take_redis_batch = [this](Operation* batch) {
     return redis_batches_->Take(batch);
   };
+  options.is_in_doubt =
+      std::bind_front(&AddressKeeper::IsInDoubt, address_keeper_.get());
+  options.end_doubt =
+      std::bind_front(&AddressKeeper::EndDoubt, address_keeper_.get());
   readers_ =
       std::make_unique<BackgroundThread>(kReadersPerLoop * options.loops);
   parts.readers = readers_.get();

@@ -59,6 +59,7 @@ struct Encoder {
     wire::RequestVoteResponse* w = out->mutable_request_vote_response();
     w->set_pre_vote(m.pre_vote);
     w->set_granted(m.granted);
+    w->set_in_doubt(m.in_doubt);
   }
   void operator()(const raft::AppendEntries& m) const {
     wire::AppendEntries* w = out->mutable_append_entries();
@@ -177,7 +178,8 @@ absl::StatusOr<raft::Message> DecodeKind(Term term, wire::GroupMessage* in) {
     }
     case wire::GroupMessage::kRequestVoteResponse: {
       const wire::RequestVoteResponse& w = in->request_vote_response();
-      return raft::RequestVoteResponse{term, w.pre_vote(), w.granted()};
+      return raft::RequestVoteResponse{term, w.pre_vote(), w.granted(),
+                                       w.in_doubt()};
     }
     case wire::GroupMessage::kAppendEntries:
       return DecodeAppend(term, in->mutable_append_entries());

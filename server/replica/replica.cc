@@ -41,11 +41,14 @@ absl::StatusOr<std::unique_ptr<Replica>> Replica::Create(
     raft::Random* random, Clock* clock, LoopContext* loop) {
   raft::Options raft_options = options.raft;
   raft_options.self = options.self;
+  hosted.state.in_doubt =
+      options.is_in_doubt && options.is_in_doubt(hosted.group);
   auto core = raft::Core::Create(raft_options, std::move(hosted.state), random);
   if (!core.ok()) return core.status();
   std::unique_ptr<Replica> replica(
       new Replica(options, std::move(hosted), maps, random, clock, loop));
   replica->core_ = *std::move(core);
+  replica->in_doubt_ = replica->core_->in_doubt();
   replica->snapshots_ =
       std::make_unique<ReplicaSnapshots>(loop->snapshots, replica.get());
   for (const TaskType* type : TaskTypes()) {
@@ -432,6 +435,10 @@ absl::Status Replica::Finish(Turn& turn) {
     }
   } while (core_->HasReady() || context_.own->has_results());
   log_hold_.Set(0);
+  if (in_doubt_ && !core_->in_doubt()) [[unlikely]] {
+    in_doubt_ = false;
+    options_.end_doubt(group_);
+  }
   if (!apply_behind_ && !apply_fetches_) behind_ticks_ = 0;
   reads_.Release(writes_.expiry().next(), turn);
   CheckTransfer();

@@ -213,6 +213,7 @@ class Replica {
   bool waits_ = false;  // the loop has it among those in which something waits
   uint64_t ticked_at_ = 0;
   bool retired_ = false;
+  bool in_doubt_ = false;  // until HostOptions::end_doubt has been called
 
   std::deque<raft::Entry> unapplied_;  // committed, in order
   uint64_t unapplied_bytes_ = 0;       // a snapshot may have covered some

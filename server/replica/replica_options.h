@@ -95,6 +95,10 @@ struct HostOptions {
   // Called by a leader, with its loop owned. True if the Redis front end has
   // taken the operation, which it then answers.
   std::function<bool(Operation*)> take_redis_batch;
+  // Whether a replica starts in doubt (raft/doubt.cc), and the report that its
+  // doubt has ended. Both or none; any thread.
+  std::function<bool(raft::GroupId)> is_in_doubt;
+  std::function<void(raft::GroupId)> end_doubt;
 };
 
 // Whether a log that ends at `a` has less than one that ends at `b` (Raft paper

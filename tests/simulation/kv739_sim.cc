@@ -79,6 +79,7 @@ constexpr RareEvent kRareEvents[] = {
     {"groups grown", &Result::grown},
     {"leaders of group 0 deposed", &Result::deposed},
     {"zones lost", &Result::zone_losses},
+    {"old copies moved", &Result::copies_moved},
     {"calls of clones rejected", &Result::copies_rejected},
     {"addresses changed", &Result::address_changes},
     {"writers slowed for a follower", &Result::slowed_writers},

@@ -84,6 +84,7 @@ struct Result {
   uint64_t grown = 0;
   uint64_t zone_losses = 0;
   uint64_t zone_losses_checked = 0;  // groups that had to serve during one
+  uint64_t copies_moved = 0;         // old ones, to new addresses
   uint64_t copies_rejected = 0;      // calls of cloned machines
   uint64_t address_changes = 0;
   uint64_t backlogs = 0;        // heartbeat intervals of limited links

@@ -109,6 +109,7 @@ TEST_F(WorldTest, ServersChangeTheirAddresses) {
   const Result result = Run(options);
   EXPECT_GT(result.address_changes, 0u);
   EXPECT_GT(result.copies_rejected, 0u);
+  EXPECT_GT(result.copies_moved, 0u);
 }
 
 TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {

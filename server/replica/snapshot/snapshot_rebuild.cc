@@ -116,6 +116,7 @@ absl::Status ReplicaSnapshots::BeginAnew(raft::LogPosition position,
   state.hard_state.commit = position.index;
   state.snapshot = {position, replica.machine_->configuration()};
   state.applied = state.last_index = position.index;
+  state.in_doubt = replica.core_->in_doubt();
   wal::GroupWrite log;
   log.group = replica.group_;
   // Cut behind `position` it would keep what follows there, if that has the

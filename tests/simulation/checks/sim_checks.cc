@@ -75,6 +75,15 @@ const ShadowLog* Checks::Durable(NodeId node, GroupId group,
   return it == lost->second.end() ? log : &it->second;
 }
 
+void Checks::OnOldCopy(NodeId node, const ShadowLogs& durable) {
+  OnDiskLost(node, durable);
+  for (auto& [id, group] : groups_) {
+    std::erase_if(group.votes, [node](const auto& vote) {
+      return vote.first.first == node;
+    });
+  }
+}
+
 void Checks::OnVote(NodeId node, GroupId group, Term term, NodeId candidate) {
   auto [known, first] =
       groups_[group].votes.emplace(std::make_pair(node, term), candidate);

@@ -81,6 +81,8 @@ class Checks {
   void OnDiskLost(raft::NodeId node, const ShadowLogs& durable) {
     lost_[node] = durable;
   }
+  // The same for a disk that an old copy replaces, which forgets votes too.
+  void OnOldCopy(raft::NodeId node, const ShadowLogs& durable);
   void OnMap(raft::NodeId node, const kv::ClusterMap& map, uint64_t* epoch);
 
   // ---- what is known ----

@@ -140,6 +140,17 @@ class TwoSurvivors : public Environment {
   }
 };
 
+TEST(RecoveryRules, AMajorityInDoubtCannotElectALeader) {
+  TwoSurvivors cluster;
+  kv::SurveyedReplica& replica = cluster.report.replicas[0];
+  replica.voters.resize(3);
+  cluster.report.map.groups[0].members = replica.voters;
+  EXPECT_TRUE(absl::StrContains(cluster.Make().status().message(),
+                                "nothing to recover"));
+  replica.fault = kv::SurveyedReplica::kInDoubt;
+  EXPECT_EQ(cluster.Make().value().groups.at(0).chosen, "a:1");
+}
+
 TEST(RecoveryRules, ChoosesTheLongestLogThatIsReadable) {
   TwoSurvivors cluster;
   GroupPlan group = cluster.Make().value().groups.at(0);

@@ -43,22 +43,64 @@ class AddressChanges : public Workload {
   // so that it reads the others' new addresses.
   void MoveSome() {
     if (world_->calm()) return;
+    const bool all_have_arrived = Recover().empty();
+    if (all_have_arrived && random_.Chance(1, 2)) return TakeCopy();
     After(random_.Between(3, 12) * kSecond, [this] { MoveSome(); });
     const bool all = random_.Chance(1, 2);
-    const std::string host = absl::StrCat("net", ++rounds_);
+    ++rounds_;
     for (const auto& server : world_->servers()) {
       const bool has_arrived = HasArrived(*server);
       if (has_arrived && !all && !random_.Chance(1, 3)) continue;
       server->Crash(/*power_loss=*/random_.Chance(1, 2),
                     random_.Between(200, 4'000) * kMillisecond);
-      if (!has_arrived) continue;
-      world_->journal().Note("new address", server->index(), rounds_);
-      world_->Rename(server.get(), host);
-      ++world_->result().address_changes;
+      if (has_arrived) Rename(server.get());
     }
+    TellClients();
+  }
+
+  void Rename(SimServer* server) {
+    world_->journal().Note("new address", server->index(), rounds_);
+    world_->Rename(server, absl::StrCat("net", rounds_));
+    ++world_->result().address_changes;
+  }
+
+  void TellClients() {
     After(random_.Between(0, 3'000) * kMillisecond, [this] {
       for (const auto& client : world_->clients()) client->ReadFileAgain();
     });
+  }
+
+  // The copy is of a running server. Some others then stop, and miss the same
+  // writes as the copy.
+  void TakeCopy() {
+    const auto& servers = world_->servers();
+    SimServer* const original = servers[random_.Below(servers.size())].get();
+    original->TakeCopy();
+    const uint64_t age = random_.Between(500, 3'000) * kMillisecond;
+    for (const auto& server : servers) {
+      if (server.get() == original || random_.Chance(1, 2)) continue;
+      server->Crash(/*power_loss=*/false, age);
+    }
+    After(age - kMillisecond, [this, original] { MoveCopy(original); });
+  }
+
+  // The servers that have those writes may stop too, or be paused.
+  void MoveCopy(SimServer* original) {
+    if (world_->calm()) return;
+    After(random_.Between(6, 12) * kSecond, [this] { MoveSome(); });
+    ++rounds_;
+    const uint64_t fate = random_.Below(4);
+    for (const auto& server : world_->servers()) {
+      const uint64_t away = random_.Between(2'000, 6'000) * kMillisecond;
+      if (server.get() == original || fate == 0) continue;
+      fate == 1 ? server->Pause(away)
+                : server->Crash(/*power_loss=*/false, away);
+    }
+    original->Crash(/*power_loss=*/false, 200 * kMillisecond);
+    if (!original->PutCopyBack()) return Fail("a copy cannot be read");
+    ++world_->result().copies_moved;
+    Rename(original);
+    TellClients();
   }
 
   void AnnounceCopy() {

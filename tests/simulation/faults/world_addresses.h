@@ -1,5 +1,7 @@
 // Servers restart at new addresses with their data, one, some or all at once.
-// Meanwhile copies of running members announce that they have moved.
+// Meanwhile copies of running members announce that they have moved. And one at
+// a time, old copies move in place of their originals, which must break none of
+// Raft's guarantees.
 //
 //   P55 no server follows a copy while it is connected to the member, no server
 //       stops because of its address, and in the calm the map has all of them.

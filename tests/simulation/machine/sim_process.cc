@@ -1,5 +1,6 @@
 #include "tests/simulation/machine/sim_process.h"
 
+#include <functional>
 #include <set>
 
 #include "absl/strings/match.h"
@@ -208,6 +209,7 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
   process_->maps->Listen([this] { OnNewMap(); });
   OnNewMap();
   StartLog();
+  if (world_->profile().has(Fault::kAddresses)) StartKeeper();
   absl::Status status = StartHost(*std::move(replicas));
   if (!status.ok()) return StartFailed(status);
   state_ = State::kRunning;
@@ -217,7 +219,6 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
       life_ % 4 == 1) {
     disk_->store.DieAfterIngestion([this] { Doom(true); });
   }
-  if (world_->profile().has(Fault::kAddresses)) StartKeeper();
   world_->net().ServerUp(index_);
   Tick();
 }
@@ -306,6 +307,12 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
       return workload->TakeRedisBatch(this, batch);
     });
   };
+  if (server::AddressKeeper* const keeper = process_->keeper.get()) {
+    options.is_in_doubt =
+        std::bind_front(&server::AddressKeeper::IsInDoubt, keeper);
+    options.end_doubt =
+        std::bind_front(&server::AddressKeeper::EndDoubt, keeper);
+  }
   options.gather_from = p.gather_from;
   options.raft.hold_back_nanos = uint64_t{p.hold_back_ms} * 1'000'000;
   options.raft.quiesce_after_ticks = p.quiesce_after_ticks;

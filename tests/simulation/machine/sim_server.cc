@@ -509,6 +509,7 @@ void SimServer::TakeCopy() {
 bool SimServer::PutCopyBack() {
   if (copy_.empty()) return false;
   Note("copy put back");
+  world_->checks().OnOldCopy(id(), disk_->durable);
   disk_ = std::make_unique<Disk>(this, 0);
   return PutBack(copy_, &disk_->files, &disk_->store, &disk_->directory).ok();
 }

@@ -178,9 +178,8 @@ class SimServer {
   // The store loses a key, behind everybody's back.
   void LoseKey(const std::string& key);
   bool HasKey(const std::string& key);
-  // While it is down.
   void TakeCopy();
-  bool PutCopyBack();  // false: there is none
+  bool PutCopyBack();  // while it is down; false: there is none
   // No fault: a store may write out what it holds at any time.
   void FlushStore();
   void DropCaches() { disk_->seen.DropCaches(); }

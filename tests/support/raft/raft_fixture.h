@@ -58,6 +58,7 @@ class CoreUnderTest {
     HardState hard_state = {};  // the term is at least that of the log
     Options options = DefaultOptions();
     std::vector<NodeId> outgoing = {};
+    bool in_doubt = false;
   };
   static Options DefaultOptions() {
     Options options;
@@ -74,6 +75,7 @@ class CoreUnderTest {
     state.snapshot.configuration.outgoing = setup.outgoing;
     state.snapshot.configuration.learners = setup.learners;
     state.hard_state = setup.hard_state;
+    state.in_doubt = setup.in_doubt;
     for (uint64_t term : setup.log) {
       const Index index = state.last_index + 1;
       if (state.terms.empty() || state.terms.back().term != Term(term)) {

@@ -2,7 +2,7 @@
 set(parts quorum_test.cc configuration_test.cc progress_test.cc log_test.cc)
 set(paper core_test.cc paper_election_test.cc paper_replication_test.cc paper_client_test.cc
   bad_messages_test.cc contradiction_test.cc disk_stall_test.cc fitness_test.cc membership_test.cc
-  health_test.cc quiescence_test.cc snapshot_test.cc)
+  doubt_test.cc health_test.cc quiescence_test.cc snapshot_test.cc)
 set(holding_back thrift_test.cc holding_back_test.cc)
 kv739_tests(raft_tests PREFIX raft_
   TESTS lease_test.cc script_test.cc

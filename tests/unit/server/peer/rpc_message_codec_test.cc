@@ -91,10 +91,12 @@ TEST(MessageCodecTest, RequestVote) {
 
 TEST(MessageCodecTest, RequestVoteResponse) {
   for (bool flag : {false, true}) {
-    const auto m = Arrived(raft::RequestVoteResponse{Term(3), flag, !flag});
+    const auto m =
+        Arrived(raft::RequestVoteResponse{Term(3), flag, !flag, flag});
     EXPECT_EQ(m.term, Term(3));
     EXPECT_EQ(m.pre_vote, flag);
     EXPECT_EQ(m.granted, !flag);
+    EXPECT_EQ(m.in_doubt, flag);
   }
 }
 
