@@ -503,6 +503,41 @@ class Changes(HostsCase):
         db1.service.says("restarting to listen there")
         self.has_color()
 
+        # So does the start port of a stopped server.
+        site.kv739("server", "stop", "kv1:50051")
+        db1.service.says("bound to 10.74.0.101:60051")
+        db1.run("ip address add 10.74.0.102/24 dev eth0")
+        for host in (db1, db2, db3, site.app):
+            host.run("sed 's/.* kv1$/10.74.0.102 kv1/' /etc/hosts >hosts; cat hosts >/etc/hosts")
+        db1.service.says("bound to 10.74.0.102:60051")
+        site.kv739("server", "start", "kv1:50051")
+        self.has_color()
+
+    def test_an_old_copy_that_moves_loses_no_write(self) -> None:
+        site = self.site
+        db1, db2, db3 = self.start_three()
+        db4 = site.hosts["db4"]
+        db1.stop_service()
+        shutil.copytree(db1.root / "lib/kv739/data", db4.root / "lib/kv739/data")
+        self.start_cluster([db1])
+        db3.stop_service()
+        site.kv739("put", "color", "green")
+        db1.stop_service()
+        db2.stop_service()
+
+        # Neither db3 nor the copy has the write, so they elect no leader.
+        servers = ["db4:50051", *SERVERS[1:]]
+        self.set_up(db4, servers)
+        site.app.write(CLUSTER_FILE, "\n".join(servers) + "\n")
+        db3.start_service()
+        db4.start_service()
+        db4.service.says("could be an old copy")
+        fixture.wait_for("three elections", lambda: db3.service.output().count("election") >= 3)
+        self.assertNotEqual(site.kv739("get", "color", may_fail=True).returncode, 0)
+        db2.start_service()
+        db4.service.says("has moved from db1:50051 to db4:50051")
+        self.assertEqual(site.kv739("get", "color").stdout.strip(), "green")
+
     def test_disks(self) -> None:
         site = self.site
         data = "/var/lib/kv739/data"
