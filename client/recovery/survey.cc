@@ -1,6 +1,7 @@
 #include "client/recovery/survey.h"
 
 #include <set>
+#include <string_view>
 #include <tuple>
 #include <utility>
 
@@ -22,7 +23,7 @@ absl::StatusOr<kv::SurveyReport> DecodeReport(
         "malformed response; use the kv739 of the servers' release");
   }
   for (kv::SurveyedReplica& replica : report->replicas) {
-    constexpr absl::string_view kPrefix = kv::SurveyedReplica::kInDoubt;
+    constexpr std::string_view kPrefix = kv::SurveyedReplica::kInDoubt;
     replica.in_doubt = replica.fault.starts_with(kPrefix);
     if (replica.in_doubt) replica.fault.erase(0, kPrefix.size());
   }
