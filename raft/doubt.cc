@@ -46,7 +46,8 @@ bool Core::ObserveLeader() {
   doubt.observed_ticks +=
       std::min<uint64_t>(election_elapsed_, options_.heartbeat_ticks);
   return (doubt.voted && vote_ == leader()) ||
-         doubt.observed_ticks >= uint64_t{2} * options_.election_timeout_ticks ||
+         doubt.observed_ticks >=
+             uint64_t{2} * options_.election_timeout_ticks ||
          KV739_PLANTED(I2_old_copy_follows_a_deposed_leader);
 }
 

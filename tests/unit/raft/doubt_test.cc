@@ -96,8 +96,9 @@ TEST(DoubtTest, ItEndsWhenTheReplicaHasCaughtUp) {
   EXPECT_FALSE(responses[0].success);
   EXPECT_EQ(core->commit(), Index(1));
 
-  core.Receive(2, AppendEntries{Term(2), At(1, 1), Index(3),
-                                {Command(2, 2), Command(2, 3)}});
+  core.Receive(
+      2, AppendEntries{
+             Term(2), At(1, 1), Index(3), {Command(2, 2), Command(2, 3)}});
   core.Answer(2, heartbeat);
   EXPECT_TRUE(core->in_doubt());  // the entries were not durable yet
   heartbeat.behind = true;
