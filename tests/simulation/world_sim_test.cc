@@ -103,7 +103,7 @@ TEST_F(WorldTest, StrangersAndObstacles) {
 }
 
 TEST_F(WorldTest, ServersChangeTheirAddresses) {
-  Options options{.seed = 1, .seconds = 30};
+  Options options{.seed = 2, .seconds = 30};
   options.without.set();
   options.with.set(static_cast<size_t>(Fault::kAddresses));
   const Result result = Run(options);
