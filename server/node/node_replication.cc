@@ -2,6 +2,7 @@
 
 #include <time.h>
 
+#include <functional>
 #include <map>
 #include <utility>
 
@@ -12,6 +13,7 @@
 #include "server/config/store_sizes.h"
 #include "server/host/host_options.h"
 #include "server/host/reader_jobs.h"
+#include "server/join/joining.h"
 #include "server/join/node_questions.h"
 #include "server/log/logging.h"
 #include "server/membership/map_events.h"
@@ -173,6 +175,10 @@ absl::Status NodeReplication::StartHost() {
   options.take_redis_batch = [this](Operation* batch) {
     return redis_batches_->Take(batch);
   };
+  options.is_in_doubt =
+      std::bind_front(&AddressKeeper::IsInDoubt, address_keeper_.get());
+  options.end_doubt =
+      std::bind_front(&AddressKeeper::EndDoubt, address_keeper_.get());
   readers_ =
       std::make_unique<BackgroundThread>(kReadersPerLoop * options.loops);
   parts.readers = readers_.get();
@@ -188,6 +194,12 @@ absl::Status NodeReplication::StartHost() {
 }
 
 void NodeReplication::LookAfter() {
+  // New files would go to the other disk, so there is no graceful stop.
+  if (absl::Status s =
+          CheckNotCovered(*directory_, config_.membership.data_dir);
+      !s.ok()) {
+    StartAfresh(s);
+  }
   storage_->LookAfter();
   if (const auto step = address_keeper_->Step(); !step.ok())
     DieOf(step.status());

@@ -103,12 +103,13 @@ TEST_F(WorldTest, StrangersAndObstacles) {
 }
 
 TEST_F(WorldTest, ServersChangeTheirAddresses) {
-  Options options{.seed = 1, .seconds = 30};
+  Options options{.seed = 2, .seconds = 30};
   options.without.set();
   options.with.set(static_cast<size_t>(Fault::kAddresses));
   const Result result = Run(options);
   EXPECT_GT(result.address_changes, 0u);
   EXPECT_GT(result.copies_rejected, 0u);
+  EXPECT_GT(result.copies_moved, 0u);
 }
 
 TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {
