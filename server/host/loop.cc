@@ -509,14 +509,13 @@ void Loop::FinishTouched(Turn& turn) {
   for (Replica* replica : turn.touched) {
     replica->Untouch();
     Activate(replica);
-    const raft::SoftState before = replica->soft_state();
+    const raft::NodeId leader = replica->leader();
     absl::Status status = replica->Finish(turn);
-    if (before != replica->soft_state()) {
-      PublishLeader(replica->group(), replica->soft_state());
-      if (!before.leader != !replica->leader()) {
-        leaderless_.fetch_add(before.leader ? 1 : -1,
-                              std::memory_order_relaxed);
-      }
+    if (const auto changed = replica->TakeNewLeadership()) {
+      PublishLeader(replica->group(), *changed);
+    }
+    if (!leader != !replica->leader()) {
+      leaderless_.fetch_add(leader ? 1 : -1, std::memory_order_relaxed);
     }
     if (!status.ok()) {
       parts_.on_failure(status);

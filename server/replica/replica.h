@@ -8,6 +8,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -58,7 +59,14 @@ class Replica {
   bool vacant() const { return !machine_->applied().index; }
   ReplicaSnapshots& snapshots() { return *snapshots_; }
   raft::NodeId leader() const { return soft_.leader; }
-  const raft::SoftState& soft_state() const { return soft_; }
+  // What other threads may know of the leader and the term, if that has changed.
+  // A replica in doubt vouches for no term.
+  std::optional<raft::SoftState> TakeNewLeadership() {
+    raft::SoftState now = soft_;
+    if (core_->in_doubt()) now.term = raft::Term();
+    if (std::exchange(published_, now) == now) return std::nullopt;
+    return now;
+  }
   bool IsLeader() const { return core_->IsLeader(); }
 
   // ---- inputs; Finish() carries out what follows from them ----
@@ -203,6 +211,7 @@ class Replica {
   ReadQueue reads_{&context_};
   std::unique_ptr<ReplicaSnapshots> snapshots_;
   raft::SoftState soft_;
+  raft::SoftState published_;
   RoleLog role_log_{group_};
   GroupKeeper keeper_;
   bool creates_cluster_ = false;  // it has proposed the first map
