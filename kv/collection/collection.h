@@ -92,6 +92,8 @@ class Collection {
   // The rank of the first element that is not below `order`, or is above it.
   uint64_t LowerBound(Tree tree, absl::string_view order);
   uint64_t UpperBound(Tree tree, absl::string_view order);
+  // Both, with one search in most cases.
+  std::pair<uint64_t, uint64_t> EqualRange(Tree tree, absl::string_view order);
   void Visit(Span span, Visitor visit);
   std::string DataAt(uint64_t rank, Tree tree = kMain);
   std::string OrderAt(uint64_t rank, Tree tree = kMain);
@@ -147,6 +149,9 @@ class Collection {
   // Where an edit is, which decides how pages split and merge.
   enum class Edge : uint8_t { kNone, kFront, kBack };
 
+  // What an edit has done to a node on its path.
+  enum class Edited : uint8_t { kLacksPage, kUnchanged, kChanged };
+
   // In collection_pages.cc.
   void SetStreamState(std::string id, absl::string_view counts);
   std::string KeyOf(uint64_t page) const;
@@ -172,9 +177,9 @@ class Collection {
   // In collection_edits.cc. False if a page is missing.
   using LeafEdit = absl::FunctionRef<void(Node& leaf, size_t at)>;
   bool Edit(Tree tree, uint64_t rank, Edge edge, LeafEdit edit);
-  bool EditBelow(Node& node, uint64_t rank, Edge edge, LeafEdit edit);
+  Edited EditBelow(Node& node, uint64_t rank, Edge edge, LeafEdit edit);
   bool IsOverfull(const Node& node) const;
-  void Settle(Node& parent, size_t n, Edge edge);
+  bool Settle(Node& parent, size_t n, Edge edge);
   void Merge(Node& parent, size_t left);
 
   PageSource& pages_;

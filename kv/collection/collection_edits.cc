@@ -114,7 +114,8 @@ void Collection::CopyFrom(Collection& other, size_t max_bytes) {
 
 bool Collection::Edit(Tree tree, uint64_t rank, Edge edge, LeafEdit edit) {
   Node& top = trees_[tree];
-  if (!fault_.empty() || !EditBelow(top, rank, edge, edit)) return false;
+  if (!fault_.empty() || EditBelow(top, rank, edge, edit) == Edited::kLacksPage)
+    return false;
   changed_ = true;
   if (top.size() == 0) top = Node();
   if (IsOverfull(top)) {
@@ -132,24 +133,26 @@ bool Collection::Edit(Tree tree, uint64_t rank, Edge edge, LeafEdit edit) {
 }
 
 // A rank after the last element belongs to the last leaf.
-bool Collection::EditBelow(Node& node, uint64_t rank, Edge edge,
-                           LeafEdit edit) {
+Collection::Edited Collection::EditBelow(Node& node, uint64_t rank, Edge edge,
+                                         LeafEdit edit) {
   if (node.level() == 0) {
     edit(node, rank);
-    return true;
+    return Edited::kChanged;
   }
   const size_t n = node.FindChild(&rank);
   Node* const child = ReadChild(node, n);
-  if (child == nullptr) return false;
+  if (child == nullptr) return Edited::kLacksPage;
   const size_t bytes_before = child->bytes();
-  if (!EditBelow(*child, rank, edge, edit)) return false;
+  const Edited below = EditBelow(*child, rank, edge, edit);
+  if (below != Edited::kChanged) return below;
   const size_t bytes = child->bytes();
-  Settle(node, n, edge);
+  const bool changed = Settle(node, n, edge);
   if (bytes != 0 && bytes < std::min(bytes_before, page_bytes_ / 4) &&
       edge == Edge::kNone && node.size() > 1) {
     Merge(node, n == 0 ? 0 : n - 1);
+    return Edited::kChanged;
   }
-  return true;
+  return changed ? Edited::kChanged : Edited::kUnchanged;
 }
 
 bool Collection::IsOverfull(const Node& node) const {
@@ -158,14 +161,15 @@ bool Collection::IsOverfull(const Node& node) const {
 }
 
 // After a change of a cached child: removes or splits it, and updates its
-// entry.
-void Collection::Settle(Node& parent, size_t n, Edge edge) {
+// entry. False if that leaves the parent as it was.
+bool Collection::Settle(Node& parent, size_t n, Edge edge) {
   const uint64_t page = parent[n].page;
   Node& child = nodes_.try_emplace(page).first->second;
   if (child.size() == 0) {
     parent.Erase(n);
     nodes_.erase(page);
-    return FreePage(page);
+    FreePage(page);
+    return true;
   }
   const auto link = [](uint64_t number, const Node& node) {
     return Entry{node[0].order, "", number, node.count()};
@@ -183,7 +187,11 @@ void Collection::Settle(Node& parent, size_t n, Edge edge) {
   if (!KV739_PLANTED(Y4_changed_page_not_written) || splits) {
     NoteWrite(page, child.bytes());
   }
-  parent.Replace(n, link(page, child));
+  const Entry old = parent[n];
+  const Entry now = link(page, child);
+  if (old.count == now.count && old.order == now.order) return splits;
+  parent.Replace(n, now);
+  return true;
 }
 
 void Collection::Merge(Node& parent, size_t left) {

@@ -187,6 +187,8 @@ void Collection::EraseElements(Node& leaf, size_t at, size_t count) {
 }
 
 void Collection::AppendPageWrites(std::vector<Step>* steps) const {
+  if (writes_.size() > steps->size())
+    steps->reserve(steps->size() + writes_.size());
   for (const auto& [page, bytes] : writes_) {
     Step& step = steps->emplace_back(Step{Action::kPut, KeyOf(page)});
     if (const auto node = nodes_.find(page); node != nodes_.end()) {

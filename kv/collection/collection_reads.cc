@@ -30,6 +30,24 @@ uint64_t Collection::UpperBound(Tree tree, absl::string_view order) {
   return Bound(tree, order, /*upper=*/true);
 }
 
+std::pair<uint64_t, uint64_t> Collection::EqualRange(Tree tree,
+                                                     absl::string_view order) {
+  uint64_t rank = 0;
+  if (!pages_.CountWork(kWorkPerElement)) return {rank, rank};
+  for (const Node* node = &trees_[tree]; node != nullptr;) {
+    const size_t before = node->Bound(order, /*upper=*/false);
+    size_t end = before;
+    while (end < node->size() && (*node)[end].order == order) ++end;
+    if (node->level() == 0) return {rank + before, rank + end};
+    // A child begins with this order, and the one before may end with it.
+    if (end > before) return {LowerBound(tree, order), UpperBound(tree, order)};
+    if (before == 0) break;
+    rank += node->CountBefore(before - 1);
+    node = ReadChild(*node, before - 1);
+  }
+  return {rank, rank};
+}
+
 uint64_t Collection::Bound(Tree tree, absl::string_view order, bool upper) {
   uint64_t rank = 0;
   if (!pages_.CountWork(kWorkPerElement)) return rank;

@@ -9,8 +9,8 @@
 #include <cstdlib>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "kv/base/checksum.h"
 #include "kv/base/coding.h"
 
@@ -54,14 +54,18 @@ struct MemberPlace {
 MemberPlace PlaceOfMember(Collection& all, absl::string_view member) {
   MemberPlace place{OrderOfNumber(ChecksumOf(member, all.seed()))};
   AppendVarint(&place.order, member.size());
-  place.rank = all.LowerBound(Collection::kMain, place.order);
-  const uint64_t end = all.UpperBound(Collection::kMain, place.order);
-  for (; place.rank < end && all.OrderAt(place.rank) == place.order;
-       ++place.rank) {
-    const std::string data = all.DataAt(place.rank);
-    if (!absl::StartsWith(data, member)) continue;
-    place.value = data.substr(member.size());
-    break;
+  uint64_t end = 0;
+  std::tie(place.rank, end) = all.EqualRange(Collection::kMain, place.order);
+  for (; place.rank < end; ++place.rank) {
+    bool is_other = false;  // with the same hash; not set if a page is missing
+    all.Visit({.first = place.rank, .count = 1},
+              [&](absl::string_view order, absl::string_view data) {
+                if (order != place.order) return false;
+                is_other = !absl::ConsumePrefix(&data, member);
+                if (!is_other) place.value = std::string(data);
+                return false;
+              });
+    if (!is_other) break;
   }
   return place;
 }
@@ -164,9 +168,8 @@ uint64_t RankOfScored(Collection& all, double score, absl::string_view member,
                       bool upper) {
   const std::string order = OrderByScore(score, member);
   const absl::string_view rest = absl::ClippedSubstr(member, kMemberStartBytes);
-  uint64_t low = all.LowerBound(Collection::kByScore, order);
-  for (uint64_t high = all.UpperBound(Collection::kByScore, order);
-       low < high;) {
+  auto [low, high] = all.EqualRange(Collection::kByScore, order);
+  while (low < high) {
     const uint64_t middle = low + (high - low) / 2;
     const std::string other = all.DataAt(middle, Collection::kByScore);
     if (upper ? other <= rest : other < rest) {

@@ -11,7 +11,8 @@ namespace {
 constexpr uint8_t kHighestTreeLevel = 40;
 constexpr size_t kSmallestEntryBytes = 4;
 
-bool ReadTreeEntry(Reader* in, TreeNode::Entry* entry) {
+[[gnu::always_inline]] inline bool ReadTreeEntry(Reader* in,
+                                                 TreeNode::Entry* entry) {
   return in->Bytes(&entry->order) && in->Bytes(&entry->data) &&
          in->Varint(&entry->page) && in->Varint(&entry->count);
 }
@@ -35,8 +36,9 @@ bool TreeNode::ReadFrom(Reader* in) {
   Reader entries = *in;
   starts_.resize(size);
   counts_.resize(level_ == 0 ? 0 : size);
+  const size_t all = entries.rest().size();
   for (size_t n = 0; n < size; ++n) {
-    starts_[n] = in->rest().size() - entries.rest().size();
+    starts_[n] = all - entries.rest().size();
     Entry entry;
     if (!ReadTreeEntry(&entries, &entry)) return false;
     bytes_ += BytesOfEntry(entry);
@@ -46,7 +48,7 @@ bool TreeNode::ReadFrom(Reader* in) {
     }
     count_ += counts_[n] = entry.count;
   }
-  stored_ = in->rest().substr(0, in->rest().size() - entries.rest().size());
+  stored_ = in->rest().substr(0, all - entries.rest().size());
   *in = entries;
   return level_ == 0 || size > 0;
 }
@@ -96,8 +98,8 @@ size_t TreeNode::FindChild(uint64_t* rank) const {
 
 void TreeNode::Splice(size_t start, size_t next, const Entry& entry) {
   Own();
-  std::string added;
-  added.reserve(BytesOfEntry(entry));
+  thread_local std::string added;
+  added.clear();
   bytes_ += BytesOfEntry(entry);
   AppendBytes(&added, entry.order);
   AppendBytes(&added, entry.data);

@@ -106,6 +106,40 @@ TEST(CollectionTree, AListIsADequeAndLeavesNoPageBehind) {
   }
 }
 
+TEST(CollectionTree, ANewValueOfTheSameSizeRewritesOnlyItsLeaf) {
+  StoredCollection hash(ValueType::kLargeHash, kTinyPage);
+  hash.Use([](Collection& all) {
+    for (int n = 0; n < 500; ++n) PutMember(all, absl::StrCat(n), "old");
+  });
+  hash.Use([](Collection& all) {
+    PutMember(all, "250", "new");
+    std::vector<Step> writes;
+    all.AppendPageWrites(&writes);
+    EXPECT_EQ(writes.size(), 1u);
+    EXPECT_TRUE(all.TakeChanged());
+  });
+  EXPECT_GT(hash.read.size(), 1u);
+  hash.Use([](Collection& all) { EXPECT_EQ(FindMember(all, "250"), "new"); });
+}
+
+TEST(CollectionTree, AnEqualRangeMaySpanPages) {
+  StoredCollection list(ValueType::kList, kTinyPage);
+  list.Use([](Collection& all) {
+    for (int n = 10; n < 60; n += 2) {
+      for (int copy = 0; copy <= n % 20; ++copy)
+        all.Insert(Collection::kMain, UINT64_MAX, absl::StrCat(n), "data");
+    }
+  });
+  list.Use([](Collection& all) {
+    for (int n = 0; n < 70; ++n) {
+      const std::string order = absl::StrCat(n);
+      EXPECT_EQ(all.EqualRange(Collection::kMain, order),
+                std::pair(all.LowerBound(Collection::kMain, order),
+                          all.UpperBound(Collection::kMain, order)));
+    }
+  });
+}
+
 TEST(CollectionTree, ASortedSetKeepsBothOrders) {
   std::mt19937 random(2);
   StoredCollection set(ValueType::kSortedSet, kTinyPage);
