@@ -65,6 +65,44 @@ absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
   return kNoExpiry;
 }
 
+absl::Status FindDueKeys(const View& view, raft::GroupId group,
+                         absl::Span<const DueSearch> searches, size_t limit,
+                         std::vector<Expire::Key>* keys,
+                         std::vector<Millis>* next) {
+  // A cursor costs much more than a step, and a leader begins by searching all
+  // slots from their start. So one cursor passes over the empty ones of a run.
+  while (!searches.empty() && keys->size() < limit) {
+    size_t count = 1;
+    while (count < searches.size() && searches[count - 1].from == 0 &&
+           searches[count].from == 0 &&
+           searches[count].slot == searches[count - 1].slot + 1) {
+      ++count;
+    }
+    const absl::Span<const DueSearch> run = searches.first(count);
+    searches.remove_prefix(count);
+    const std::unique_ptr<Cursor> ahead =
+        count == 1 ? nullptr
+                   : view.NewCursor(ExpiryKey(group, run.front().slot),
+                                    ExpiryKey(group, run.back().slot + 1),
+                                    CacheUse::kFill);
+    bool is_behind = true;
+    for (const DueSearch& search : run) {
+      if (keys->size() >= limit) break;
+      if (ahead != nullptr) {
+        if (is_behind) ahead->Seek(ExpiryKey(group, search.slot));
+        if (!ahead->status().ok()) return ahead->status();
+        is_behind =
+            ahead->Valid() && ahead->key() < ExpiryKey(group, search.slot + 1);
+      }
+      const absl::StatusOr<Millis> left =
+          is_behind ? FindDueKeys(view, group, search, limit, keys) : kNoExpiry;
+      if (!left.ok()) return left.status();
+      next->push_back(*left);
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<SweepExpiries> FindStaleExpiries(
     const View& view, raft::GroupId group, SlotFunction function,
     std::optional<std::string>* from) {

@@ -49,6 +49,12 @@ struct DueSearch {
 absl::StatusOr<Millis> FindDueKeys(const View& view, raft::GroupId group,
                                    const DueSearch& search, size_t limit,
                                    std::vector<Expire::Key>* keys);
+// The same for several slots, until `keys` has `limit`. Adds the result of each
+// search that it has made to `next`.
+absl::Status FindDueKeys(const View& view, raft::GroupId group,
+                         absl::Span<const DueSearch> searches, size_t limit,
+                         std::vector<Expire::Key>* keys,
+                         std::vector<Millis>* next);
 
 // Checks the next index records against their values. `from` begins as "", and
 // becomes none at the end of the index.

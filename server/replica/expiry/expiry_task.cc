@@ -45,14 +45,7 @@ struct ExpiryRound {
            keys.size() == kKeysOfRound;
   }
   void Search(const kv::View& view, raft::GroupId group) {
-    for (const kv::DueSearch& search : searches) {
-      if (keys.size() == kKeysOfRound) return;
-      const auto left =
-          kv::FindDueKeys(view, group, search, kKeysOfRound, &keys);
-      status = left.status();
-      if (!left.ok()) return;
-      next.push_back(*left);
-    }
+    status = kv::FindDueKeys(view, group, searches, kKeysOfRound, &keys, &next);
   }
   void SearchWatched(const kv::View& view, raft::GroupId group) {
     kv::FeedTable filter;

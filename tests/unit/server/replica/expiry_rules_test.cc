@@ -5,8 +5,10 @@
 #include <optional>
 #include <vector>
 
+#include "kv/expiry/expiry_index.h"
 #include "server/replica/expiry/date_poll.h"
 #include "server/replica/expiry_gate.h"
+#include "tests/support/storage/memory_engine.h"
 
 namespace kv739::server {
 namespace {
@@ -33,6 +35,34 @@ TEST(DatePollTest, OnlyAMajorityConfirmsADowntime) {
   EXPECT_EQ(DowntimeByDates({-kHourMs, kHourMs, kHourMs}), kConfirmed);
   EXPECT_EQ(DowntimeByDates({kHourMs}), 0);
   EXPECT_EQ(DowntimeByDates({kHourMs, 0, 0}), 0);
+}
+
+TEST(ExpiryIndexTest, ARunOfSlotsGivesWhatEachSlotWould) {
+  const raft::GroupId group(1);
+  const auto engine = kv::NewMemoryEngine();
+  const std::unique_ptr<kv::Batch> batch = engine->NewBatch();
+  for (const uint32_t slot : {0, 3, 4, 7, 11}) {
+    batch->Put(kv::ExpiryKey(group, slot, 10, "due"), "");
+    batch->Put(kv::ExpiryKey(group, slot, 100 + slot, "later"), "");
+  }
+  ASSERT_TRUE(engine->Apply(batch.get()).ok());
+  const std::unique_ptr<kv::View> view = engine->NewView();
+  std::vector<kv::DueSearch> searches;
+  for (const kv::Slot slot : {0, 1, 2, 3, 4, 5, 6, 8, 9, 10, 11, 12})
+    searches.push_back({slot, slot == 4 ? kv::Millis{20} : 0, 50});
+  constexpr kv::Millis kNone = kv::kNoExpiry;
+
+  std::vector<kv::Expire::Key> keys;
+  std::vector<kv::Millis> next;
+  ASSERT_TRUE(kv::FindDueKeys(*view, group, searches, 9, &keys, &next).ok());
+  EXPECT_EQ(keys.size(), 3u);
+  EXPECT_EQ(next,
+            (std::vector<kv::Millis>{100, kNone, kNone, 103, 104, kNone, kNone,
+                                     kNone, kNone, kNone, 111, kNone}));
+  keys.clear();
+  next.clear();
+  ASSERT_TRUE(kv::FindDueKeys(*view, group, searches, 2, &keys, &next).ok());
+  EXPECT_EQ(next, (std::vector<kv::Millis>{100, kNone, kNone, 103}));
 }
 
 TEST(ExpiryGateTest, ABacklogAdmitsLeasesAndOneExpiryForTwoRemovedKeys) {
