@@ -336,9 +336,10 @@ class StateMachineImpl : public StateMachine {
 
   // Whether the records that the write leaves may depend on the old value.
   bool AllReplicasRead(const Command& command) const {
-    // They read for the session anyway.
-    if (keys_.RemovesOldExpiries() && command.session != 0 &&
-        AsksForOldValue(command)) {
+    // They read for the session anyway, which spares the indexes records.
+    if (command.session != 0 && AsksForOldValue(command) &&
+        (keys_.RemovesOldExpiries() ||
+         keys_.index().state().covers_all_keys())) {
       return true;
     }
     return (command.op != Op::kSet && !MayCarryOldValue(command.op)) ||
