@@ -76,21 +76,25 @@ std::optional<ParsedCommand> Parser::Next(absl::string_view* input) {
 }
 
 void Parser::Step(absl::string_view* input) {
+  std::optional<absl::string_view> line;
   switch (state_) {
     case State::kStart:
       state_ = input->front() == '*' ? State::kCount : State::kInline;
       return;
     case State::kInline:
-      if (!TakeLine(input, '\n', "inline request")) return;
-      OnInline();
+      line = TakeLine(input, '\n', "inline request");
+      if (!line) return;
+      OnInline(*line);
       break;
     case State::kCount:
-      if (!TakeLine(input, '\r', "mbulk count string")) return;
-      OnCount();
+      line = TakeLine(input, '\r', "mbulk count string");
+      if (!line) return;
+      OnCount(*line);
       break;
     case State::kLength:
-      if (!TakeLine(input, '\r', "bulk count string")) return;
-      OnLength();
+      line = TakeLine(input, '\r', "bulk count string");
+      if (!line) return;
+      OnLength(*line);
       break;
     case State::kBulk:
       return TakeBulk(input);
@@ -101,29 +105,39 @@ void Parser::Step(absl::string_view* input) {
   if (line_.capacity() > kMaxKeptBytes) line_.shrink_to_fit();
 }
 
-bool Parser::TakeLine(absl::string_view* input, char end,
-                      absl::string_view what) {
+std::optional<absl::string_view> Parser::TakeLine(absl::string_view* input,
+                                                  char end,
+                                                  absl::string_view what) {
+  const size_t end_bytes = end == '\r' ? kLineEndBytes : 1;
   if (!line_ended_) {
-    const size_t size = std::min(input->find(end), input->size());
+    // Most lines are too short for memchr() to pay.
+    const size_t size =
+        std::ranges::find_if(*input, [end](char c) { return c == end; }) -
+        input->begin();
     if (line_.size() + size > kMaxLineBytes) {
       Fail(absl::StrCat("too big ", what));
-      return false;
+      return std::nullopt;
     }
-    line_.append(input->data(), size);
+    const absl::string_view part = input->substr(0, size);
+    if (line_.empty() && size + end_bytes <= input->size()) {
+      input->remove_prefix(size + end_bytes);
+      return part;
+    }
+    line_.append(part.data(), part.size());
     line_ended_ = size < input->size();
     input->remove_prefix(line_ended_ ? size + 1 : size);
-    if (!line_ended_) return false;
+    if (!line_ended_) return std::nullopt;
   }
   if (end == '\r') {
-    if (input->empty()) return false;
+    if (input->empty()) return std::nullopt;
     input->remove_prefix(1);  // like Redis, without a look at it
   }
   line_ended_ = false;
-  return true;
+  return absl::string_view(line_);
 }
 
-void Parser::OnInline() {
-  absl::string_view rest = line_;
+void Parser::OnInline(absl::string_view line) {
+  absl::string_view rest = line;
   while (!(rest = absl::StripLeadingAsciiWhitespace(rest)).empty()) {
     if (!TakeInlineWord(&rest, &command_.arguments.emplace_back())) {
       return Fail("unbalanced quotes in request");
@@ -132,9 +146,8 @@ void Parser::OnInline() {
   state_ = command_.arguments.empty() ? State::kStart : State::kComplete;
 }
 
-void Parser::OnCount() {
-  const std::optional<int64_t> count =
-      ParseInteger(absl::string_view(line_).substr(1));
+void Parser::OnCount(absl::string_view line) {
+  const std::optional<int64_t> count = ParseInteger(line.substr(1));
   if (!count || *count > std::numeric_limits<int32_t>::max()) {
     return Fail("invalid multibulk length");
   }
@@ -150,14 +163,13 @@ void Parser::OnCount() {
   state_ = State::kLength;
 }
 
-void Parser::OnLength() {
-  if (!absl::StartsWith(line_, "$")) {
-    const bool printable = !line_.empty() && absl::ascii_isprint(line_[0]);
+void Parser::OnLength(absl::string_view line) {
+  if (!absl::StartsWith(line, "$")) {
+    const bool printable = !line.empty() && absl::ascii_isprint(line[0]);
     return Fail(absl::StrCat("expected '$', got '",
-                             printable ? line_.substr(0, 1) : " ", "'"));
+                             printable ? line.substr(0, 1) : " ", "'"));
   }
-  const std::optional<int64_t> length =
-      ParseInteger(absl::string_view(line_).substr(1));
+  const std::optional<int64_t> length = ParseInteger(line.substr(1));
   if (!length || *length < 0 || *length > kMaxBulkLength) {
     return Fail("invalid bulk length");
   }

@@ -56,11 +56,12 @@ class Parser {
   };
 
   void Step(absl::string_view* input);
-  // Moves input to line_. True once `end` has been removed too.
-  bool TakeLine(absl::string_view* input, char end, absl::string_view what);
-  void OnInline();
-  void OnCount();
-  void OnLength();
+  // The line, once `end` has been removed too. Until then it collects in line_.
+  std::optional<absl::string_view> TakeLine(absl::string_view* input, char end,
+                                            absl::string_view what);
+  void OnInline(absl::string_view line);
+  void OnCount(absl::string_view line);
+  void OnLength(absl::string_view line);
   void BeginArgument(size_t size);
   void TakeBulk(absl::string_view* input);
   void SkipRest(std::string error);
