@@ -139,6 +139,13 @@ void Request::SetBody(const Transaction& transaction) {
   body = std::move(made);
 }
 
+void Request::SetBody(Transaction&& transaction) {
+  SetBody(std::as_const(transaction));
+  const Body* const made = BodyOf(*this);
+  std::call_once(made->decoded,
+                 [&] { made->content = std::move(transaction); });
+}
+
 void Request::SetPayload(absl::string_view bytes) {
   if (!TakesBody()) {
     value.assign(bytes.data(), bytes.size());

@@ -161,6 +161,7 @@ struct Request : Step {
     SetPayload(EncodeBody(content));
   }
   void SetBody(const Transaction& transaction);
+  void SetBody(Transaction&& transaction);  // saves As() the decoding
   // What follows the key in frames and in the log: the value or the body.
   absl::string_view payload() const {
     return body != nullptr ? body->encoded : value;

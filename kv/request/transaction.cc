@@ -73,6 +73,7 @@ absl::Status ValidateBranch(Branch branch, const std::vector<Step>& steps,
     if (!step.IsWrite() || steps.size() == 1) continue;
     const bool may_repeat = limits.extended && branch == kThen && n > 0;
     if (may_repeat && RepeatsWrite(steps[n - 1], step)) continue;
+    if (written.empty()) written.reserve(steps.size() - n);
     if (const auto [first, added] = written.emplace(step.key, n); !added) {
       return invalid(absl::StrCat(StepName(branch, first->second),
                                   " already writes this key; a list may write "
@@ -142,6 +143,21 @@ absl::Status ValidateReceipts(const Transaction& transaction,
                  bytes <= kMaxReceiptBytes
              ? absl::OkStatus()
              : absl::InvalidArgumentError("malformed receipts");
+}
+
+absl::StatusOr<Request> RequestWithoutBody(
+    const Transaction& transaction,
+    std::shared_ptr<const Extension> extension) {
+  const bool of_pieces = extension != nullptr && extension->IsOfPieces();
+  const absl::Status status = ValidateTransaction(
+      transaction, {.extended = extension != nullptr, .of_pieces = of_pieces});
+  if (!status.ok()) return status;
+  Request request;
+  request.extension = std::move(extension);
+  request.action = of_pieces || transaction.Writes() ? Action::kTransaction
+                                                     : Action::kReadTransaction;
+  request.key = transaction.first_key();
+  return request;
 }
 
 // Sizes a list by the count in front of it.
@@ -277,16 +293,15 @@ absl::StatusOr<Request> RequestExtendedAsNeeded(
 absl::StatusOr<Request> TransactionRequest(
     const Transaction& transaction,
     std::shared_ptr<const Extension> extension) {
-  const bool of_pieces = extension != nullptr && extension->IsOfPieces();
-  const absl::Status status = ValidateTransaction(
-      transaction, {.extended = extension != nullptr, .of_pieces = of_pieces});
-  if (!status.ok()) return status;
-  Request request;
-  request.extension = std::move(extension);
-  request.action = of_pieces || transaction.Writes() ? Action::kTransaction
-                                                     : Action::kReadTransaction;
-  request.key = transaction.first_key();
-  request.SetBody(transaction);
+  auto request = RequestWithoutBody(transaction, std::move(extension));
+  if (request.ok()) request->SetBody(transaction);
+  return request;
+}
+
+absl::StatusOr<Request> TransactionRequest(
+    Transaction&& transaction, std::shared_ptr<const Extension> extension) {
+  auto request = RequestWithoutBody(transaction, std::move(extension));
+  if (request.ok()) request->SetBody(std::move(transaction));
   return request;
 }
 

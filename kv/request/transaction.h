@@ -116,6 +116,10 @@ absl::Status ValidateTransaction(const Transaction& transaction,
 absl::StatusOr<Request> TransactionRequest(
     const Transaction& transaction,
     std::shared_ptr<const Extension> extension = nullptr);
+// For a request that this process will execute, which then decodes nothing.
+absl::StatusOr<Request> TransactionRequest(
+    Transaction&& transaction,
+    std::shared_ptr<const Extension> extension = nullptr);
 // The same, but extended only if it must be, so that older clusters accept it.
 absl::StatusOr<Request> RequestExtendedAsNeeded(const Transaction& transaction);
 

@@ -34,6 +34,7 @@ BranchOutcome RejectedBranch(StepRejection::Reason reason, size_t position) {
 // Collects results up to the limit of their values.
 class ResultList {
  public:
+  explicit ResultList(size_t count) { outcome_.results.reserve(count); }
   bool Add(StepResult result) {
     bytes_ += result.value.size();
     outcome_.results.push_back(std::move(result));
@@ -57,7 +58,7 @@ bool ComparisonsHold(const Transaction& part, KeyStates keys) {
 
 BranchOutcome EvaluateBranch(const std::vector<Step>& steps, KeyStates keys,
                              Version first_version) {
-  ResultList results;
+  ResultList results(steps.size());
   Version next_version = first_version;
   for (size_t n = 0; n < steps.size(); ++n) {
     const Step& step = steps[n];
@@ -125,7 +126,7 @@ BranchOutcome MergeBranch(absl::Span<const BranchPiece> pieces) {
   }
   if (first) return {std::move(first)};
   absl::c_sort(placed);
-  ResultList results;
+  ResultList results(placed.size());
   for (const auto& [position, result] : placed) {
     if (!results.Add(std::move(*result))) {
       return RejectedBranch(StepRejection::Reason::kResultTooLarge, position);

@@ -44,6 +44,7 @@ TransactionOutcome OutcomeOfTransaction(kv::Result result) {
 kv::Transaction ReadsOfKeys(absl::Span<const std::string> keys,
                             const KeyFetch& fetch) {
   kv::Transaction reads;
+  reads.branches[kv::kThen].reserve(keys.size());
   std::set<std::string> roots;
   for (auto key = keys.rbegin(); key != keys.rend(); ++key) {
     reads.branches[kv::kThen].push_back({kv::Action::kGet, *key});
@@ -152,6 +153,7 @@ class FetchRun : public std::enable_shared_from_this<FetchRun> {
       fetched_.conflict = lane->keys.back();
       return;
     }
+    fetched_.states.reserve(fetch_.keys.size());
     for (kv::StepResult& read : outcome.result.results) {
       bytes_ += read.value.size();
       if (!fetch_.may_hold) std::string().swap(read.value);
@@ -203,7 +205,8 @@ void RunTransaction(Backend* backend, const Identity& identity,
   absl::StatusOr<kv::Request> request =
       extension || options.may_meet_roots || !transaction.Writes()
           ? kv::TransactionRequest(
-                transaction, kv::Extend(extension.value_or(kv::Extension())))
+                std::move(transaction),
+                kv::Extend(extension.value_or(kv::Extension())))
           : kv::RequestExtendedAsNeeded(transaction);
   if (!request.ok()) {
     return backend->Post(
