@@ -375,6 +375,7 @@ void Session::AddJob(Job job) {
   if (!multi_.watched.empty() && !job.calls.empty()) {
     job.watched = WatchedKeysOf(job.calls[0]);
   }
+  if (jobs_.empty()) jobs_.reserve(std::min(queue_.size() + 1, kMaxBatchJobs));
   jobs_.push_back(std::move(job));
 }
 

@@ -41,10 +41,10 @@ void BatchAttempt::Evaluate() {
                                 : batch->is_long || keys_.needs_disk() ||
                                       page_reads_ >= kMostPageReads;
   ScriptPool* const pool = has_script ? shared.pool : shared.readers;
-  workspace_.emplace(&keys_.states(),
-                     batch->may_defer && !has_script && !terms.has_receipts,
-                     &options);
-  pass_ = {backend, &options, backend->WallTime(), &*workspace_};
+  workspace_ = std::make_unique<Workspace>(
+      &keys_.states(), batch->may_defer && !has_script && !terms.has_receipts,
+      &options);
+  pass_ = {backend, &options, backend->WallTime(), workspace_.get()};
   pass_.cuts = batch->cuts;
   pass_.max_reply_bytes = std::min(
       {options.max_command_bytes, terms.max_reply_bytes,
@@ -230,7 +230,9 @@ void BatchAttempt::Commit() {
   if (!keys_.ReserveMemory(bytes))
     return EndWithoutMemory(keys_.held_bytes() + bytes);
   const auto drop_keys = [this] {
-    workspace_.emplace(&keys_.states(), /*may_defer=*/false, &options);
+    workspace_ = std::make_unique<Workspace>(&keys_.states(),
+                                             /*may_defer=*/false, &options);
+    pass_.keys = workspace_.get();
     KeyStates().swap(keys_.states());
   };
   committer_.SendInPieces(std::move(commit), drop_keys, std::move(done));
@@ -256,7 +258,7 @@ void BatchAttempt::OnCommitted(TransactionOutcome outcome) {
                : EndWithConflict("");
   }
   if (!deferred) return EndWithReplies(std::move(evaluation_.replies));
-  workspace_->AddResults(std::move(outcome.result.results), &keys_.states());
+  workspace_->AddResults(std::move(outcome.result.results));
   ReplyFromResults();
 }
 
@@ -268,7 +270,8 @@ void BatchAttempt::ReplyFromResults() {
           ? SIZE_MAX
           : evaluation_.reply_bytes +
                 std::max(kUnreservedReplyBytes, budget_.max_shared_bytes());
-  workspace_.emplace(&keys_.states(), /*may_defer=*/false, &options);
+  workspace_ = workspace_->ForReplay();
+  pass_.keys = workspace_.get();
   if (auto replies = Replay(batch->current(), max_bytes, &pass_)) {
     return EndWithReplies(*std::move(replies));
   }

@@ -43,7 +43,7 @@ class BatchAttempt : public std::enable_shared_from_this<BatchAttempt>,
 
   // Of the last pass.
   bool on_pool_ = false;
-  std::optional<Workspace> workspace_;
+  std::unique_ptr<Workspace> workspace_;
   Pass pass_;
   Evaluation evaluation_;
   Committer committer_{this, &keys_, &pass_};

@@ -48,6 +48,7 @@ const KeyState* KeyLoader::ReadPage(const std::string& key, bool on_pool) {
   needs_disk_ |= read.needs_disk && attempt_.shared.readers != nullptr;
   if (!read.state) return nullptr;
   bytes_ += read.state->value->bytes();
+  states_.reserve(2 * batch_.count);  // growing would hash the long keys again
   return &(states_[key] = *std::move(read.state));
 }
 

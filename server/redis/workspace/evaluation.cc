@@ -78,6 +78,7 @@ Evaluation Evaluate(absl::Span<const Job> jobs, Pass* pass) {
   size_t& reply_bytes = evaluation.reply_bytes;
   const absl::Duration end = ScriptClock(*pass) + kBatchTime;
   keys.SetClock(pass->backend);
+  keys.Expect(std::min(jobs.size(), kBatchKeys));
   keys.Read(jobs.front().first_key);
   for (const Job& job : jobs) {
     Reply reply(job.protocol, pass->max_reply_bytes);

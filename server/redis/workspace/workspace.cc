@@ -26,12 +26,17 @@ size_t BytesOfValue(const std::optional<Value>& value) {
 
 }  // namespace
 
+void Workspace::Expect(size_t keys) {
+  entries_.reserve(keys);
+  order_.reserve(keys);
+}
+
 Workspace::Item& Workspace::Find(absl::string_view key, bool to_increment) {
   const auto [item, added] = entries_.try_emplace(key);
   if (added) {
     order_.push_back(&*item);
     key_bytes_ += 4 * (key.size() + 16);  // two comparisons and two steps
-    const auto state = fetched_.find(key);
+    const auto state = fetched_.empty() ? fetched_.end() : fetched_.find(key);
     if (state != fetched_.end()) item->second.fetched = &state->second;
   }
   if (std::exchange(item->second.last_job, job_) != job_) {
@@ -103,7 +108,8 @@ const std::string* Workspace::FindPage(const std::string& key) {
   static const auto* const absent = new std::string;
   const auto found = fetched_.find(key);
   const KeyState* page = found == fetched_.end() ? nullptr : &found->second;
-  if (page == nullptr && page_reader_ && !missing_pages_.contains(key))
+  if (page == nullptr && page_reader_ &&
+      (missing_pages_.empty() || !missing_pages_.contains(key)))
     page = page_reader_(key);
   if (page != nullptr && page->value) read_bytes_ += page->value->string.size();
   if (page != nullptr) return page->value ? &page->value->string : absent;
@@ -462,6 +468,7 @@ kv::Transaction Workspace::MakeTransaction() const {
   using Kind = kv::Comparison::Kind;
   kv::Transaction transaction;
   std::vector<kv::Step>& steps = transaction.branches[kv::kThen];
+  steps.reserve(order_.size());
   for (const Item* const item : order_) {
     const auto& [key, entry] = *item;
     if (entry.compares_version &&
@@ -490,24 +497,38 @@ kv::Transaction Workspace::MakeTransaction() const {
   return transaction;
 }
 
-void Workspace::AddResults(std::vector<kv::StepResult> results,
-                           KeyStates* states) const {
+void Workspace::AddResults(std::vector<kv::StepResult> results) {
+  results_.reserve(order_.size());  // so that they stay in place
   auto result = results.begin();
-  for (const Item* const item : order_) {
-    const auto& [key, entry] = *item;
-    if (entry.NeedsGet()) (*states)[key] = KeyState::Of(std::move(*result++));
+  for (Item* const item : order_) {
+    Entry& entry = item->second;
+    if (entry.NeedsGet()) {
+      entry.fetched =
+          &results_.emplace_back(KeyState::Of(std::move(*result++)));
+    }
     if (entry.change == Change::kNone) continue;
     result += std::ssize(entry.earlier);
     const kv::StepResult& written = *result++;
-    if (entry.NeedsGet() || entry.fetched != nullptr || !written.found)
-      continue;
+    if (entry.fetched != nullptr || !written.found) continue;
     // Except for a counter, the replies only depend on its existence.
-    Value& value = (*states)[key].value.emplace();
+    Value& value = results_.emplace_back().value.emplace();
+    entry.fetched = &results_.back();
     if (entry.change == Change::kIncrement) {
       value.string =
           absl::StrCat(ParseInteger(written.value).value_or(0) - entry.sum);
     }
   }
+}
+
+std::unique_ptr<Workspace> Workspace::ForReplay() {
+  auto next =
+      std::make_unique<Workspace>(&fetched_, /*may_defer=*/false, &options_);
+  for (Item* const item : order_) item->second = {item->second.fetched};
+  next->entries_ = std::move(entries_);
+  next->order_ = std::move(order_);
+  next->results_ = std::move(results_);
+  next->key_bytes_ = key_bytes_;
+  return next;
 }
 
 }  // namespace kv739::redis

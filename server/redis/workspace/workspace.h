@@ -122,6 +122,8 @@ class Workspace final : private kv::PageSource {
   // How long the pass has computed. It is 0 unless that was a lot of work.
   absl::Duration busy() const { return busy_; }
 
+  // About so many keys will be used.
+  void Expect(size_t keys);
   void BeginJob() { ++job_; }
   // The current job uses a key whose time to live its namespace only sets, or
   // rejects, when the earlier jobs commit.
@@ -137,8 +139,11 @@ class Workspace final : private kv::PageSource {
   bool ExceedsLimits() const;
 
   kv::Transaction MakeTransaction() const;
-  // Adds what the transaction's results tell of the keys that were deferred.
-  void AddResults(std::vector<kv::StepResult> results, KeyStates* states) const;
+  // Keeps what the transaction's results tell of the keys that were deferred.
+  void AddResults(std::vector<kv::StepResult> results);
+  // For a pass that computes the replies from them. It takes over the keys, so
+  // this workspace must not be used again.
+  std::unique_ptr<Workspace> ForReplay();
 
  private:
   static constexpr size_t kWorkPerCommand = 1024;
@@ -217,7 +222,8 @@ class Workspace final : private kv::PageSource {
   Lookups* lookups_ = nullptr;
   bool needs_commit_ = false;
   absl::node_hash_map<std::string, Entry> entries_;
-  std::vector<const Item*> order_;  // of their first use
+  std::vector<Item*> order_;       // of their first use
+  std::vector<KeyState> results_;  // of entries that were not fetched
   std::vector<std::string> missing_;
   absl::flat_hash_set<std::string> missing_pages_;  // of `missing_`
   std::vector<Item*> opened_;                       // by the current command
