@@ -1,5 +1,6 @@
 #include "kv/apply/pending_writes.h"
 
+#include "absl/container/inlined_vector.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "kv/format/records.h"
@@ -39,20 +40,6 @@ bool PendingWrites::Item::Unseal() {
   return true;
 }
 
-Slot PendingWrites::Item::slot() const {
-  uint32_t slot = 0;
-  absl::string_view key;
-  ParseDataKey(data_key_, &slot, &key);
-  return static_cast<Slot>(slot);
-}
-
-absl::string_view PendingWrites::Item::key() const {
-  uint32_t slot = 0;
-  absl::string_view key;
-  ParseDataKey(data_key_, &slot, &key);
-  return key;
-}
-
 PendingWrites::Item* PendingWrites::Name(absl::string_view key) {
   SetDataKey(group_, function_, key, &key_buffer_);
   const HashedKey data_key{key_buffer_, HashKey(key_buffer_)};
@@ -62,6 +49,9 @@ PendingWrites::Item* PendingWrites::Name(absl::string_view key) {
   Item& item = items_[used_++];
   item.data_key_.assign(key_buffer_);
   item.hash_ = data_key.hash;
+  uint32_t slot = 0;
+  ParseDataKey(item.data_key_, &slot, &item.key_);
+  item.slot_ = static_cast<Slot>(slot);
   by_key_.insert(&item);
   return &item;
 }
@@ -71,6 +61,11 @@ bool PendingWrites::Item::Decode() {
       DecodeValueRecord(data_key_, borrowed_.bytes(), &value_);
   size_before_ = static_cast<uint32_t>(value_.bytes.size());
   return found_;
+}
+
+void PendingWrites::Item::Take(const KeyRead& read) {
+  if (read.done && !read.found) read_ = known_ = true;
+  if (read.done && read.found) Decode();
 }
 
 void PendingWrites::ReadTogether(const Engine& engine) {
@@ -89,11 +84,7 @@ void PendingWrites::ReadTogether(const Engine& engine) {
     auto read = reads_.begin();
     for (size_t n = first; n < looked_at_; ++n) {
       Item& item = items_[n];
-      if (!item.IsToBeRead()) continue;
-      if (read->done && !read->found) item.read_ = item.known_ = true;
-      // A record that is none is found again, and told, by Read().
-      if (read->done && read->found) item.Decode();
-      ++read;
+      if (item.IsToBeRead()) item.Take(*read++);
     }
   }
 }
@@ -102,9 +93,21 @@ bool PendingWrites::ReadCached(const Engine* engine, Item* item) {
   if (item->known_ || engine == nullptr) return item->known_;
   KeyRead read{item->data_key(), &item->borrowed_};
   engine->ReadCached({&read, 1});
-  if (read.done && !read.found) item->read_ = item->known_ = true;
-  if (read.done && read.found) item->Decode();
+  item->Take(read);
   return read.done;
+}
+
+void PendingWrites::ReadCached(const Engine& engine,
+                               absl::Span<Item* const> items) {
+  absl::InlinedVector<KeyRead, kMaxReadTogether> reads;
+  for (Item* const item : items) {
+    if (!item->known_) reads.push_back({item->data_key(), &item->borrowed_});
+  }
+  engine.ReadCached(absl::MakeSpan(reads));
+  const KeyRead* read = reads.data();
+  for (Item* const item : items) {
+    if (!item->known_) item->Take(*read++);
+  }
 }
 
 absl::Status PendingWrites::Read(const Engine& engine, Item* item) {

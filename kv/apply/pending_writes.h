@@ -32,8 +32,8 @@ class PendingWrites {
     Version version() const { return value_.version; }
     absl::string_view value() const { return value_.bytes; }
     const StoredValue& stored() const { return value_; }
-    Slot slot() const;  // of the key
-    absl::string_view key() const;
+    Slot slot() const { return slot_; }  // of the key
+    absl::string_view key() const { return key_; }
 
     // What comes before the batch matters to the command: see ReadTogether().
     void Want() { wanted_ = true; }
@@ -71,9 +71,13 @@ class PendingWrites {
     void Release();
     // What borrowed_ holds now is the record. False when it is none.
     bool Decode();
+    // A record that is none is found again, and told, by Read().
+    void Take(const KeyRead& read);
 
-    std::string data_key_;  // the engine's
-    uint64_t hash_ = 0;     // of it
+    std::string data_key_;   // the engine's
+    uint64_t hash_ = 0;      // of it
+    absl::string_view key_;  // its end
+    Slot slot_ = 0;
     bool wanted_ = false;
     bool known_ = false;  // by reading or by what the batch has made of it
     bool found_ = false;
@@ -97,6 +101,8 @@ class PendingWrites {
   void ReadTogether(const Engine& engine);
   // False if the item is not known, and `engine` is null or needs the disk.
   static bool ReadCached(const Engine* engine, Item* item);
+  // The same for up to kMaxReadTogether items, whose cache misses overlap.
+  static void ReadCached(const Engine& engine, absl::Span<Item* const> items);
   // Reads the item unless it is known. DATA_LOSS for a record that is none.
   absl::Status Read(const Engine& engine, Item* item);
   // For an entry that needs many values at once; see Batch::Spill().

@@ -44,7 +44,15 @@ absl::StatusOr<TransactionApplier::Loaded> TransactionApplier::Load(
     if (open_.intents().Blocks(use)) return reject(ApplyCode::kBusy);
   }
   size_t bytes = 0;
-  for (KeyWriter::Item* item : items) {
+  for (size_t n = 0, ahead = 0; n < items.size(); ++n) {
+    // Large values are read one by one, so that each can be spilled in time.
+    if (n >= ahead && bytes < n * kLargeValueBytes &&
+        keys_.cold().keys.empty()) {
+      PendingWrites::ReadCached(
+          keys_.engine(), absl::MakeSpan(items).subspan(n, kMaxReadTogether));
+      ahead = n + kMaxReadTogether;
+    }
+    KeyWriter::Item* const item = items[n];
     const absl::Status status = keys_.Read(item);
     if (!status.ok()) return status;
     bytes += item->value().size();

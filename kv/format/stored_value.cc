@@ -27,6 +27,20 @@ bool ReadAttributes(Reader* in, Millis* expiry, ValueType* type) {
          (flags == kExpiryFlag && in->Fixed64(expiry) && *expiry != 0);
 }
 
+bool ParseValueRecord(absl::string_view record, StoredValue* out,
+                      uint32_t* checksum) {
+  auto& [version, bytes, expiry, type] = *out;
+  Reader in(record);
+  uint8_t format = 0;
+  if (!in.Byte(&format) || format != kValueFormat ||
+      !ReadAttributes(&in, &expiry, &type) || !in.Fixed64(&version) ||
+      !in.Fixed32(checksum)) {
+    return false;
+  }
+  bytes = in.rest();
+  return true;
+}
+
 }  // namespace
 
 uint64_t HashValue(absl::string_view key, const StoredValue& value) {
@@ -55,17 +69,14 @@ void EncodeValueRecord(absl::string_view key, const StoredValue& value,
 
 bool DecodeValueRecord(absl::string_view key, absl::string_view record,
                        StoredValue* out) {
-  auto& [version, bytes, expiry, type] = *out;
-  Reader in(record);
-  uint8_t format = 0;
   uint32_t checksum = 0;
-  if (!in.Byte(&format) || format != kValueFormat ||
-      !ReadAttributes(&in, &expiry, &type) || !in.Fixed64(&version) ||
-      !in.Fixed32(&checksum)) {
-    return false;
-  }
-  bytes = in.rest();
-  return checksum == static_cast<uint32_t>(HashValue(key, *out));
+  return ParseValueRecord(record, out, &checksum) &&
+         checksum == static_cast<uint32_t>(HashValue(key, *out));
+}
+
+bool PeekAtValueRecord(absl::string_view record, StoredValue* out) {
+  uint32_t checksum = 0;
+  return ParseValueRecord(record, out, &checksum);
 }
 
 void AppendMovedValue(const StoredValue& value, bool attributes,

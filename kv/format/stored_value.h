@@ -57,6 +57,9 @@ void EncodeValueHeader(absl::string_view key, const StoredValue& value,
 // out->bytes is the end of `record`.
 bool DecodeValueRecord(absl::string_view key, absl::string_view record,
                        StoredValue* out);
+// The same without comparing the checksum, so nothing of `out` may be passed
+// on.
+bool PeekAtValueRecord(absl::string_view record, StoredValue* out);
 
 // Reads and decodes a record of an Engine or a View. The result points into
 // *record. DATA_LOSS if the record is corrupt.

@@ -29,13 +29,13 @@ Value ValueOf(const StoredValue& stored, std::string bytes) {
 StateReader::StateReader(Engine* engine, raft::GroupId group)
     : engine_(engine), group_(group), meta_key_(MetaKey(group)) {}
 
-// Calls `visit(n, value, too_large)` for each key in order. The value is null
-// unless `read` has read it intact from a slot that is served, and its record
-// has at most `max_bytes`.
-template <typename Visit>
+// Calls `visit(n, value)` for each key in order. The value is null unless
+// `read` has read it from a slot that is served, and `decode`, which is called
+// like DecodeValueRecord(), has accepted it.
+template <typename Decode, typename Visit>
 void StateReader::ReadMany(absl::Span<const absl::string_view> keys,
                            void (Engine::*read)(absl::Span<KeyRead>) const,
-                           size_t max_bytes, Visit visit) const {
+                           Decode decode, Visit visit) const {
   const uint64_t generation = served_.generation();
   const SlotFunction function = served_.function();
   // Taken, because a visitor may read again on this thread.
@@ -50,16 +50,13 @@ void StateReader::ReadMany(absl::Span<const absl::string_view> keys,
   }
   if (generation % 2 == 0) (engine_->*read)(absl::MakeSpan(reads));
   for (size_t n = 0; n < keys.size(); ++n) {
-    const bool too_large =
-        reads[n].found && records[n].bytes().size() > max_bytes;
     StoredValue stored;
     const bool plain =
-        reads[n].done && !too_large &&
+        reads[n].done &&
         (generation == 0 || served_.Has(SlotOf(function, keys[n]))) &&
         served_.generation() == generation &&
-        (!reads[n].found ||
-         DecodeValueRecord(data_keys[n], records[n].bytes(), &stored));
-    visit(n, plain ? &stored : nullptr, too_large);
+        (!reads[n].found || decode(data_keys[n], records[n].bytes(), &stored));
+    visit(n, plain ? &stored : nullptr);
   }
   spare_keys = std::move(data_keys);
 }
@@ -141,8 +138,8 @@ void StateReader::GetTogether(
     for (const absl::string_view key : keys) take(Get(key));
     return;
   }
-  ReadMany(keys, &Engine::ReadTogether, /*max_bytes=*/SIZE_MAX,
-           [&](size_t n, const StoredValue* stored, bool /*too_large*/) {
+  ReadMany(keys, &Engine::ReadTogether, DecodeValueRecord,
+           [&](size_t n, const StoredValue* stored) {
              // Get() knows what to say of moved slots and of damage.
              take(stored != nullptr
                       ? ValueOf(*stored, std::string(stored->bytes))
@@ -152,13 +149,36 @@ void StateReader::GetTogether(
 
 void StateReader::GetCached(absl::Span<const absl::string_view> keys,
                             absl::FunctionRef<void(absl::StatusOr<Value>)> take,
-                            absl::FunctionRef<void(Deferral)> defer) const {
-  ReadMany(keys, &Engine::ReadCached, kHugeValueBytes - 1,
-           [&](size_t /*n*/, const StoredValue* stored, bool too_large) {
+                            absl::FunctionRef<void(Deferral)> defer,
+                            size_t* huge_budget) const {
+  Deferral why = Deferral::kNotCached;
+  const auto decode = [&](absl::string_view key, absl::string_view record,
+                          StoredValue* stored) {
+    if (record.size() >= kHugeValueBytes) {
+      if (huge_budget == nullptr || record.size() > *huge_budget) {
+        why = Deferral::kHugeValue;
+        return false;
+      }
+      *huge_budget -= record.size();
+    }
+    return DecodeValueRecord(key, record, stored);
+  };
+  ReadMany(keys, &Engine::ReadCached, decode,
+           [&](size_t /*n*/, const StoredValue* stored) {
              if (stored != nullptr)
                return take(ValueOf(*stored, std::string(stored->bytes)));
-             defer(too_large ? Deferral::kHugeValue : Deferral::kNotCached);
+             defer(std::exchange(why, Deferral::kNotCached));
            });
+}
+
+void StateReader::PeekAtCached(
+    absl::Span<const absl::string_view> keys,
+    absl::FunctionRef<void(const StoredValue*)> visit) const {
+  ReadMany(
+      keys, &Engine::ReadCached,
+      [](absl::string_view /*key*/, absl::string_view record,
+         StoredValue* stored) { return PeekAtValueRecord(record, stored); },
+      [visit](size_t /*n*/, const StoredValue* stored) { visit(stored); });
 }
 
 absl::StatusOr<Version> StateReader::StoredLastVersion() const {

@@ -12,6 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "kv/base/item.h"
+#include "kv/format/stored_value.h"
 #include "kv/read/scan.h"
 #include "kv/read/slot_table_cache.h"
 #include "kv/slots/slots.h"
@@ -33,7 +34,7 @@ enum class Deferral {
   kNotCached,  // or something else that only Get() can handle
   kHugeValue,
 };
-// From this size on, sending a value costs more than waking another thread.
+// From this size on, values count against the budget of GetCached().
 inline constexpr size_t kHugeValueBytes = 64 << 10;
 
 class StateReader {
@@ -47,11 +48,17 @@ class StateReader {
   // is called once for each, in their order.
   void GetTogether(absl::Span<const absl::string_view> keys,
                    absl::FunctionRef<void(absl::StatusOr<Value>)> take) const;
-  // The same, but quick: it neither waits for the disk nor copies a huge value.
-  // For such a key it calls `defer` instead of `take`.
+  // The same, but quick: it never waits for the disk, and copies huge values
+  // only while they fit into `*huge_budget`, which it lowers by their bytes.
+  // For the other keys it calls `defer` instead of `take`.
   void GetCached(absl::Span<const absl::string_view> keys,
                  absl::FunctionRef<void(absl::StatusOr<Value>)> take,
-                 absl::FunctionRef<void(Deferral)> defer) const;
+                 absl::FunctionRef<void(Deferral)> defer,
+                 size_t* huge_budget = nullptr) const;
+  // Quicker still: it neither copies nor verifies a value, so nothing of one
+  // may be passed on. `visit` gets null for a key that is not cached.
+  void PeekAtCached(absl::Span<const absl::string_view> keys,
+                    absl::FunctionRef<void(const StoredValue*)> visit) const;
   // Of the state that the engine has now, so no lower than that of any Get()
   // that has returned.
   absl::StatusOr<Version> StoredLastVersion() const;
@@ -92,10 +99,10 @@ class StateReader {
   std::atomic<bool> has_pieces_{false};
 
  private:
-  template <typename Visit>
+  template <typename Decode, typename Visit>
   void ReadMany(absl::Span<const absl::string_view> keys,
-                void (Engine::*read)(absl::Span<KeyRead>) const,
-                size_t max_bytes, Visit visit) const;
+                void (Engine::*read)(absl::Span<KeyRead>) const, Decode decode,
+                Visit visit) const;
   absl::StatusOr<Value> GetAsServed(absl::string_view key,
                                     bool joins_hash) const;
   template <typename Store>

@@ -383,7 +383,7 @@ class BufferedEngine : public Engine {
     std::array<uint64_t, kMaxReadTogether> hashes;
     size_t count = 0;
     for (const KeyRead& read : reads) hashes[count++] = read.key.hash;
-    table_.Prefetch(absl::MakeConstSpan(hashes.data(), count));
+    if (count > 1) table_.Prefetch(absl::MakeConstSpan(hashes.data(), count));
     std::array<KeyRead*, kMaxReadTogether> below;
     count = 0;
     for (KeyRead& read : reads) {

@@ -59,7 +59,7 @@ void ValueCache::Prefetch(absl::Span<const uint64_t> hashes) {
 void ValueCache::ReadTogether(absl::Span<KeyRead* const> reads, Disk disk) {
   std::array<uint64_t, kMaxReadTogether> hashes = {};
   for (size_t n = 0; n < reads.size(); ++n) hashes[n] = reads[n]->key.hash;
-  Prefetch({hashes.data(), reads.size()});
+  if (reads.size() > 1) Prefetch({hashes.data(), reads.size()});
   std::array<KeyRead, kMaxReadTogether> missing;
   std::array<KeyRead*, kMaxReadTogether> origins = {};
   size_t count = 0;

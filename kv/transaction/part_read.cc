@@ -1,20 +1,54 @@
 #include "kv/transaction/part_read.h"
 
 #include <algorithm>
+#include <array>
 #include <string>
 #include <vector>
 
-#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "kv/format/records.h"
 #include "kv/read/joined_hash.h"
 #include "kv/transaction/evaluation.h"
 #include "raft/planted.h"
 
 namespace kv739::kv {
+namespace {
 
 // Enough for the comparisons and both branches, also if each fails at its end.
 constexpr size_t kMostJoinedBytes =
     kMaxTransactionBytes + 5 * size_t{kMaxValueBytes};
+
+using Lookups = absl::InlinedVector<KeyRead, kMaxReadTogether>;
+
+// Reads those of the first keys that are in memory, so that their cache misses
+// overlap. The result is valid until this thread's next call.
+Lookups LookUp(const AppliedState& state, SlotFunction function,
+               absl::Span<const absl::string_view> keys,
+               PinnableValue* records) {
+  thread_local std::array<std::string, kMaxReadTogether> data_keys;
+  Lookups reads(std::min(keys.size(), kMaxReadTogether));
+  for (size_t n = 0; n < reads.size(); ++n) {
+    SetDataKey(state.group, function, keys[n], &data_keys[n]);
+    reads[n] = {{data_keys[n], HashKey(data_keys[n])}, &records[n]};
+  }
+  state.engine.ReadCached(absl::MakeSpan(reads));
+  return reads;
+}
+
+// Waits for the disk if the lookup has not found out.
+absl::StatusOr<StoredValue> FinishLookup(const AppliedState& state,
+                                         const KeyRead& read) {
+  const absl::StatusOr<bool> found =
+      read.done ? read.found : state.engine.Read(read.key, read.value);
+  if (!found.ok()) return found.status();
+  StoredValue value;
+  if (*found && !DecodeValueRecord(read.key.bytes, read.value->bytes(), &value))
+    return Damaged(state.group, "value");
+  return value;
+}
+
+}  // namespace
 
 Visibility VisibilityOf(absl::string_view key, const StoredValue& value,
                         const Intents& intents, Millis applied_clock,
@@ -32,23 +66,42 @@ Visibility VisibilityOf(absl::string_view key, const StoredValue& value,
 absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
                                   const Transaction& part,
                                   const ReadTime& time) {
-  const std::vector<KeyUse> keys = KeysOf(part);
+  std::vector<absl::string_view> keys;  // each once
+  absl::flat_hash_map<absl::string_view, size_t> positions;
+  positions.reserve(part.size());
+  keys.reserve(part.size());
+  ForEachKeyOf(part, [&](absl::string_view key, Role, const Step*) {
+    if (positions.try_emplace(key, keys.size()).second) keys.push_back(key);
+  });
   const SlotFunction function =
       state.slots != nullptr ? state.slots->function : SlotFunction::kHash;
-  std::vector<std::string> records(keys.size());
+  std::vector<PinnableValue> records(keys.size());
   std::vector<KeyState> states(keys.size());
   PartRead read;
-  std::string data_key;
+  Lookups lookups;
   size_t bytes = 0;
   for (size_t n = 0; n < keys.size(); ++n) {
-    const absl::string_view key = keys[n].key;
+    const absl::string_view key = keys[n];
     const Slot slot = SlotOf(function, key);
     read.served = state.slots == nullptr || state.slots->served[slot];
     if (!read.served) return read;
-    SetDataKey(state.group, function, key, &data_key);
-    absl::StatusOr<StoredValue> value =
-        ReadValue(state.engine, state.group, data_key, &records[n]);
+    if (n % kMaxReadTogether == 0) {
+      lookups =
+          LookUp(state, function, absl::MakeSpan(keys).subspan(n), &records[n]);
+    }
+    const KeyRead& lookup = lookups[n % kMaxReadTogether];
+    const auto give_up = [&] {
+      read.cold = std::vector<std::string>(
+          keys.begin() + static_cast<ptrdiff_t>(n), keys.end());
+      return read;
+    };
+    if (!lookup.done && !time.waits_for_disk) return give_up();
+    absl::StatusOr<StoredValue> value = FinishLookup(state, lookup);
     if (!value.ok()) return value.status();
+    if (!time.waits_for_disk && time.joins_hashes &&
+        MayJoinHash(value->type, value->bytes)) {
+      return give_up();
+    }
     const Millis applied = SlotClock(state.slots, slot, state.clock);
     const Millis now =
         SlotClock(state.slots, slot, std::max(time.now, state.clock));
@@ -77,9 +130,7 @@ absl::StatusOr<PartRead> ReadPart(const AppliedState& state,
   read.outcome = EvaluatePart(
       part,
       [&](absl::string_view key, bool shown) {
-        const auto at = absl::c_partition_point(
-            keys, [key](const KeyUse& use) { return use.key < key; });
-        KeyState one = states[at - keys.begin()];
+        KeyState one = states[positions.at(key)];
         if (shown && time.joins_hashes && joined_bytes <= kMostJoinedBytes &&
             one.value.type == ValueType::kLargeHash) {
           joined.clear();

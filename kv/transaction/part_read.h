@@ -4,6 +4,8 @@
 #define KV739_KV_TRANSACTION_PART_READ_H_
 
 #include <cstdint>
+#include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "kv/format/control.h"
@@ -18,6 +20,7 @@ struct ReadTime {
   Millis now = 0;  // the group's clock, as far as the replica knows
   bool passes_intents = false;  // a stale read
   bool joins_hashes = false;    // see kv/read/joined_hash.h
+  bool waits_for_disk = true;   // otherwise see PartRead::cold
 };
 
 enum class Visibility : uint8_t {
@@ -36,6 +39,9 @@ struct PartRead {
   bool served = true;
   // Unless kVisible, why the read must wait; the rest is then not set.
   Visibility wait = Visibility::kVisible;
+  // The first key that is not in memory, and those after it. If there are any,
+  // the rest is not set.
+  std::vector<std::string> cold;
   PartOutcome outcome;
   // Equal for two reads only if no key has changed between them.
   uint64_t digest = 0;

@@ -12,6 +12,11 @@
 
 namespace kv739::server {
 
+struct ReplicaKey {
+  absl::string_view key;
+  bool only_version = false;  // the rest of its value may be left out
+};
+
 // The values up to the first key that could not be read. None if the server has
 // no replica, if a snapshot has replaced its state meanwhile, or if a large
 // transaction was open before any of the keys was read.
@@ -21,7 +26,7 @@ using ReplicaValues = std::optional<std::vector<kv::Value>>;
 // permission, expiry or intent, and the replica may be far behind. Without
 // `may_wait` it reads only what is cached.
 using ReplicaReader = std::function<ReplicaValues(
-    absl::Span<const absl::string_view> keys, bool may_wait)>;
+    absl::Span<const ReplicaKey> keys, bool may_wait)>;
 
 }  // namespace kv739::server
 

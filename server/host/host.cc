@@ -199,10 +199,10 @@ class Host::Impl final : public Host {
   void CollectStats(absl::AnyInvocable<void(HostStats)> done) override;
   void TransferLeadership(raft::GroupId group, raft::NodeId target,
                           Replica::TransferDone done) override;
-  ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+  ReplicaValues ReadReplica(absl::Span<const ReplicaKey> keys,
                             bool may_wait) override {
     const MapHolder::Map map = parts_.maps->Get();
-    const raft::GroupId group = map->OwnerOf(map->SlotOf(keys.front()));
+    const raft::GroupId group = map->OwnerOf(map->SlotOf(keys.front().key));
     return LoopOf(group).ReadReplica(group, keys, may_wait);
   }
   SnapshotProvider* snapshots() override { return &store_; }

@@ -141,7 +141,7 @@ class Host : public RequestHandler {
   virtual void Recover(absl::string_view request, RecoverDone done) = 0;
 
   // A ReplicaReader.
-  virtual ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+  virtual ReplicaValues ReadReplica(absl::Span<const ReplicaKey> keys,
                                     bool may_wait) = 0;
 
   // What peers fetch snapshots from; ends with the host.

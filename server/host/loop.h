@@ -118,7 +118,7 @@ class Loop {
   raft::NodeId LeaderOf(raft::GroupId group) const;
   // As Host::ReadReplica().
   ReplicaValues ReadReplica(raft::GroupId group,
-                            absl::Span<const absl::string_view> keys,
+                            absl::Span<const ReplicaKey> keys,
                             bool may_wait) const;
 
  private:

@@ -23,6 +23,9 @@ using Keys = absl::InlinedVector<absl::string_view, kv::kMaxReadTogether>;
 // Beyond it values are handed to their connections, which bound them, before
 // the turn reads more. They are then still in the CPU cache.
 constexpr size_t kMaxCollectedBytes = 256 << 10;
+// A turn sends this much of huge values itself, which saves waking a reader
+// thread. More would hold up the loop's other requests.
+constexpr size_t kHugeBytesOfTurn = 512 << 10;
 
 // Sets the time that is left. False: only the replica can say what to answer.
 bool IsAlive(const ReadyReads& ready, absl::string_view key, kv::Item* item) {
@@ -188,6 +191,7 @@ void Loop::ServeReads(Turn& turn) {
   for (const ReadyReads& ready : turn.reads) replies += ready.reads.size();
   turn.replies.reserve(replies);
   GetAnswerer answerer(parts_.clock, &turn);
+  size_t huge_budget = kHugeBytesOfTurn;
   bool queued = false;
   for (ReadyReads& ready : turn.reads) {
     if (ready.view != nullptr) [[unlikely]] {
@@ -213,7 +217,7 @@ void Loop::ServeReads(Turn& turn) {
             }
             answerer.Answer(ready, *gets[next++], std::move(value));
           },
-          defer);
+          defer, &huge_budget);
       gets.clear();
     };
     for (Operation& operation : ready.reads) {
@@ -299,7 +303,7 @@ bool Loop::ServeBatch(const ReadyReads& ready, Operation& batch, Turn& turn) {
 }
 
 ReplicaValues Loop::ReadReplica(raft::GroupId group,
-                                absl::Span<const absl::string_view> keys,
+                                absl::Span<const ReplicaKey> keys,
                                 bool may_wait) const {
   std::unique_lock lock(published_mutex_);
   const auto found = machines_.find(group);
@@ -312,12 +316,18 @@ ReplicaValues Loop::ReadReplica(raft::GroupId group,
   const auto take = [&values](absl::StatusOr<kv::Value> value) {
     if (value.ok() && value->served) values.push_back(*std::move(value));
   };
+  const auto take_version = [&values](const kv::StoredValue* stored) {
+    if (stored != nullptr) values.emplace_back().version = stored->version;
+  };
   for (size_t n = 0; n < keys.size() && values.size() == n; ++n) {
     if (machine->has_pieces() && !KV739_PLANTED(X8_read_between_pieces)) {
       return std::nullopt;
     }
-    may_wait ? take(machine->Get(keys[n]))
-             : machine->GetCached({&keys[n], 1}, take, [](kv::Deferral) {});
+    const auto& [key, only_version] = keys[n];
+    if (only_version) machine->PeekAtCached({&key, 1}, take_version);
+    if (values.size() > n) continue;
+    may_wait ? take(machine->Get(key))
+             : machine->GetCached({&key, 1}, take, [](kv::Deferral) {});
   }
   if (machine->reloads() != reloads) return std::nullopt;
   return values;

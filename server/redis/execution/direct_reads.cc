@@ -15,8 +15,9 @@ DirectRead ReadPageDirectly(const EngineOptions& options,
                             bool may_wait) {
   const auto root = fetched.find(kv::RootOfPage(key).value_or(""));
   if (!options.read_replica || root == fetched.end()) return {};
+  const server::ReplicaKey version{root->first, /*only_version=*/true};
   server::ReplicaValues values =
-      options.read_replica({root->first, key, root->first}, may_wait);
+      options.read_replica({version, {key}, version}, may_wait);
   if (!values) return {};
   for (size_t n = 0; n < values->size(); n += 2) {
     if ((*values)[n].version != root->second.version &&
@@ -39,7 +40,8 @@ DirectRead ReadKeyDirectly(const EngineOptions& options,
   if (!options.read_replica ||
       (!may_read && !KV739_PLANTED(Y7_forbidden_key_reaches_a_script)))
     return {};
-  server::ReplicaValues values = options.read_replica({key}, /*may_wait=*/true);
+  server::ReplicaValues values =
+      options.read_replica({server::ReplicaKey{key}}, /*may_wait=*/true);
   // Only the replica's loop knows the time that a key has left.
   if (!values || values->empty() || values->front().expiry != 0) return {};
   return {KeyState::Of(std::move(values->front()))};

@@ -57,8 +57,13 @@ void TransactionCoordinator::Start(Operation request, bool after_conflict) {
   if (!why.empty())
     return End(run, kv::Failure(kv::Code::kOverloaded, std::move(why)));
   if (run->request.IsOfPieces()) return Attempt(run);  // participants fetch
-  context_.WhenCached(whole, run->joins_hashes(), kv::Overwrites(run->request),
-                      [this, run] { Attempt(run); });
+  // The PartReader finds cold keys as it reads.
+  if (run->only_reads && whole.size() <= context_.max_lookups())
+    return Attempt(run);
+  context_.WhenCached(
+      whole, run->joins_hashes(), kv::Overwrites(run->request),
+      [this, run] { Attempt(run); },
+      run->request.reserve() == kv::Extension::Reserve::kEnd);
 }
 
 void TransactionCoordinator::Attempt(const RunPointer& run) {
@@ -71,13 +76,11 @@ void TransactionCoordinator::Attempt(const RunPointer& run) {
   const TransactionRoutes routes{context_.group(), *table, *map,
                                  run->prefers_destinations};
   // If home has lost the first key, its entry says so for the session.
-  const auto is_local = [&](const kv::KeyUse& use) {
-    return routes.IsLocal(use.key);
-  };
-  if (!run->is_piece() &&
-      (!routes.IsLocal(run->request.key) ||
-       (!run->outdated &&
-        absl::c_all_of(kv::KeysOf(run->whole()), is_local)))) {
+  bool is_local = !run->outdated;
+  kv::ForEachKeyOf(run->whole(), [&](absl::string_view key, Role, auto) {
+    is_local = is_local && routes.IsLocal(key);
+  });
+  if (!run->is_piece() && (is_local || !routes.IsLocal(run->request.key))) {
     return RunLocally(run);
   }
   if (run->NeedsLargeWindow() && !run->in_large_window) {
@@ -139,6 +142,10 @@ void TransactionCoordinator::ClaimOwnKeys(
   // A commit takes the place of its reservation, at the front of the queue.
   const std::optional<kv::Age> holder =
       run->keeps_reservation() ? std::nullopt : std::exchange(run->holder, {});
+  if (holder && context_.locks().size() == 0) {  // so nothing can pass it
+    reservations_.Release(*holder);
+    if (context_.locks().idle()) return (this->*granted)(run);
+  }
   context_.Claim({.keys = ClaimedKeys(own, run->after_conflict),
                   .age = holds_intents ? run->age : std::nullopt,
                   .since_nanos = holder ? 0 : run->since_nanos,

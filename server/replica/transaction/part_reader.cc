@@ -14,6 +14,9 @@ kv::Result NoLongerLeader() {
 
 PartReader::Pointer PartReader::Admit(Read read) {
   auto admitted = std::make_unique<Read>(std::move(read));
+  // Only a leader fetches, and the key of a stale read was found just now.
+  admitted->time.waits_for_disk =
+      admitted->time.passes_intents || KV739_PLANTED(V4_leader_does_not_fetch);
   if (++reads_ <= context_.options().raft.max_pending_reads) return admitted;
   End(std::move(admitted),
       kv::Failure(kv::Code::kOverloaded,
@@ -82,6 +85,8 @@ void PartReader::Try(Pointer read) {
     return End(std::move(read),
                kv::Failure(kv::Code::kWrongGroup, kSlotNotHere));
   }
+  if (!outcome->cold.empty())
+    return Fetch(std::move(read), std::move(outcome->cold));
   if (outcome->wait == kv::Visibility::kVisible) {
     return End(std::move(read), {}, *std::move(outcome));
   }
@@ -102,6 +107,17 @@ void PartReader::Try(Pointer read) {
   }
   if (outcome->wait == kv::Visibility::kDue) context_.RequestTick();
   awaiting_clock_.push_back(std::move(read));
+}
+
+// Only once, so that a read ends even if the caches cannot hold all its keys.
+void PartReader::Fetch(Pointer read, std::vector<std::string> keys) {
+  read->time.waits_for_disk = true;
+  kv::ColdKeys cold{std::move(keys), read->time.joins_hashes};
+  context_.Fetch(std::move(cold), [this, read = std::move(read)]() mutable {
+    if (!context_.leads()) return End(std::move(read), NoLongerLeader());
+    runnable_.push_back(std::move(read));
+    context_.task()->Wake();
+  });
 }
 
 void PartReader::WaitForIntents(Pointer read, bool all_exclusive) {

@@ -1,12 +1,13 @@
 // Reads keys with the loop owned, so that values, intents and the clock are of
-// one state. A read waits for intents, and for the entry after which a key that
-// is due has expired. Not thread-safe.
+// one state. A read waits for intents, for the entry after which a key that is
+// due has expired, and for other threads to fetch cold keys. Not thread-safe.
 #ifndef KV739_SERVER_REPLICA_TRANSACTION_PART_READER_H_
 #define KV739_SERVER_REPLICA_TRANSACTION_PART_READER_H_
 
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -49,6 +50,7 @@ class PartReader {
 
   Pointer Admit(Read read);
   void Try(Pointer read);
+  void Fetch(Pointer read, std::vector<std::string> keys);
   void WaitForIntents(Pointer read, bool all_exclusive);
   void End(Pointer read, kv::Result result, kv::PartRead outcome = {});
 

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "kv/read/joined_hash.h"
 #include "raft/planted.h"
@@ -50,21 +51,29 @@ class TransactionContext : public TaskContext {
                : NotLeader(request);
   }
 
+  // A lookup takes time too, so a turn leaves all beyond these to Fetch().
+  size_t max_lookups() const { return 8 * size_t{options().turn_keys}; }
   // Calls `next` once this group has the keys in memory that `part` will read.
+  // `ends_reservation`: this leader has just read the keys that it compares.
   void WhenCached(const kv::Transaction& part, bool joins_hashes, bool blind,
-                  absl::AnyInvocable<void()> next) {
+                  absl::AnyInvocable<void()> next,
+                  bool ends_reservation = false) {
     const auto slots = machine().slots();
     if (slots == nullptr || !leads() || KV739_PLANTED(V4_leader_does_not_fetch))
       return next();
+    absl::flat_hash_set<absl::string_view> read;
+    if (ends_reservation) {
+      read.reserve(part.comparisons.size());
+      for (const kv::Comparison& one : part.comparisons) read.insert(one.key);
+    }
     std::vector<absl::string_view> keys;
     kv::ForEachKeyOf(part, [&](absl::string_view key, Role, auto) {
       const bool own = slots->served[kv::SlotOf(slots->function, key)];
-      if (own) keys.push_back(key);
+      if (own && (read.empty() || !read.contains(key))) keys.push_back(key);
       blind = blind && own && !usage().Tracks(key);
     });
     if (blind && !machine().feed().subscribed()) return next();
-    const auto cold = absl::c_find_if(
-        keys, [&](auto key) { return !IsCached(key, joins_hashes); });
+    const auto cold = keys.begin() + CountCached(keys, joins_hashes);
     if (cold == keys.end()) return next();
     Fetch({{cold, keys.end()}, joins_hashes}, std::move(next));
   }
@@ -105,18 +114,25 @@ class TransactionContext : public TaskContext {
   }
 
  private:
-  // A lookup takes time too, so a turn leaves all beyond a limit to Fetch().
-  bool IsCached(absl::string_view key, bool joins_hashes) {
+  // The number of keys before the first one that must be fetched.
+  ptrdiff_t CountCached(absl::Span<const absl::string_view> keys,
+                        bool joins_hashes) {
     if (std::exchange(looked_at_, nanos()) != nanos()) lookups_ = 0;
-    if (++lookups_ > 8 * size_t{options().turn_keys}) return false;
-    bool cached = false;
-    machine().GetCached(
-        {&key, 1},
-        [&](absl::StatusOr<kv::Value> value) {
-          cached = !joins_hashes || !kv::MayJoinHash(value->type, value->value);
-        },
-        [](kv::Deferral) {});
-    return cached;
+    keys = keys.subspan(0, max_lookups() - lookups_);
+    ptrdiff_t count = 0;
+    bool cached = true;
+    while (cached && count < std::ssize(keys)) {
+      machine().PeekAtCached(
+          keys.subspan(count, kv::kMaxReadTogether),
+          [&](const kv::StoredValue* value) {
+            ++lookups_;
+            cached =
+                cached && value != nullptr &&
+                !(joins_hashes && kv::MayJoinHash(value->type, value->bytes));
+            if (cached) ++count;
+          });
+    }
+    return count;
   }
 
   ReplicaTask* const task_;
@@ -125,7 +141,7 @@ class TransactionContext : public TaskContext {
   LockQueue locks_;
   FenceRequests fences_;
   bool stopped_ = false;
-  size_t lookups_ = 0;  // of IsCached(), in the turn of `looked_at_`
+  size_t lookups_ = 0;  // of CountCached(), in the turn of `looked_at_`
   uint64_t looked_at_ = 0;
 };
 

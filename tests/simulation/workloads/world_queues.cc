@@ -201,7 +201,7 @@ class QueueUsers : public Workload {
   }
 
   // Of any server, since a replica may be in any state.
-  server::ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+  server::ReplicaValues ReadReplica(absl::Span<const server::ReplicaKey> keys,
                                     bool may_wait) {
     SimServer& server =
         *world_->servers()[random_.Below(world_->servers().size())];

@@ -1276,7 +1276,7 @@ TEST_F(PiecesTest, NoCutAndNoDirectReadFallsBetweenPieces) {
   });
   site.Submit(Next(kCommitPieces));
   Host* const leader = site.hosts.host(site.hosts.ElectLeader(testing::kGroup));
-  EXPECT_FALSE(leader->ReadReplica({"page", "root"}, /*may_wait=*/true));
+  EXPECT_FALSE(leader->ReadReplica({{"page"}, {"root"}}, /*may_wait=*/true));
   EXPECT_THAT(site.Ask(0, kv::CutRound{Round::kAlone, 5}).rejection,
               HasSubstr("finishing a large transaction"));
 
@@ -1285,7 +1285,7 @@ TEST_F(PiecesTest, NoCutAndNoDirectReadFallsBetweenPieces) {
     site.hosts.StallLog(node, false);
   }
   site.hosts.Tick(5);
-  EXPECT_TRUE(leader->ReadReplica({"page", "root"}, /*may_wait=*/true));
+  EXPECT_TRUE(leader->ReadReplica({{"page"}, {"root"}}, /*may_wait=*/true));
   EXPECT_EQ(site.Ask(0, kv::CutRound{Round::kAlone, 6}).rejection, "");
   EXPECT_EQ(site.All(), (BackupSite::Keys{{"page", "new"}, {"root", "new"}}));
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "tests/unit/server/host/data_model_fixture.h"
 
 namespace kv739::server {
@@ -70,6 +71,25 @@ TEST_F(ColdKeysHostTest, OthersOvertakeATransactionThatWaitsForTheDisk) {
   EXPECT_TRUE(Await(read).transaction->results.at(0).found);
   EXPECT_TRUE(Await(write).ok());
   EXPECT_EQ(Get(cold_).value, "older");
+}
+
+TEST_F(ColdKeysHostTest, AColdKeyAfterManyOthersIsFetchedToo) {
+  Freeze(leader_);
+  kv::Transaction gets;
+  for (size_t n = 0; n <= kv::kMaxReadTogether; ++n) {
+    gets.branches[kv::kThen].push_back(
+        {Action::kGet, KeyIn(0, absl::StrCat("warm", n, "-"))});
+  }
+  gets.branches[kv::kThen].push_back({Action::kGet, cold_});
+  kv::Transaction with_write = gets;
+  with_write.branches[kv::kThen].push_back(Write(Action::kPut, KeyIn(0), "v"));
+  const uint64_t read = Send(*kv::TransactionRequest(gets));
+  const uint64_t write = Send(*kv::TransactionRequest(with_write));
+  EXPECT_FALSE(Get(KeyIn(0)).found);
+  EXPECT_FALSE(Answered(read) || Answered(write));
+  Thaw();
+  EXPECT_EQ(Await(read).transaction->results.back().value, "old");
+  EXPECT_TRUE(Await(write).ok());
 }
 
 TEST_F(ColdKeysHostTest, HomeWaitsForAParticipantsDisk) {

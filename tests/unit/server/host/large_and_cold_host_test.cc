@@ -68,18 +68,22 @@ class LargeAndColdHost : public ::testing::Test {
   uint64_t next_tag_ = 9'000'000;
 };
 
-TEST_F(LargeAndColdHost, BusyReadersDelayOnlyColdAndHugeGets) {
+TEST_F(LargeAndColdHost, BusyReadersDelayOnlyColdGetsAndManyHugeOnes) {
   cluster_.StallReaders(leader_, true);
-  const uint64_t tag = Submit({Get("cold"), Get("huge"), Get("hot")});
-  EXPECT_EQ(Of(tag + 2).value, "h");
+  std::vector<Operation> gets(12, Get("huge"));
+  gets.front() = Get("cold");
+  gets.back() = Get("hot");
+  const uint64_t tag = Submit(std::move(gets));
+  EXPECT_EQ(Of(tag + 11).value, "h");
+  EXPECT_EQ(Of(tag + 1).value, std::string(kLarge, 'v'));
   cluster_.Tick(100);
   EXPECT_EQ(cluster_.Call(Put("hot", "again")).code, kv::Code::kOk);
-  EXPECT_FALSE(Has(tag) || Has(tag + 1));
+  EXPECT_FALSE(Has(tag) || Has(tag + 10));
 
   cluster_.StallReaders(leader_, false);
   cluster_.Settle();
   EXPECT_EQ(Of(tag).value, "c");
-  EXPECT_EQ(Of(tag + 1).value, std::string(kLarge, 'v'));
+  EXPECT_EQ(Of(tag + 10).value, std::string(kLarge, 'v'));
 }
 
 TEST_F(LargeAndColdHost, TheQueueOfColdGetsIsBoundedAndEndsWithTheServer) {

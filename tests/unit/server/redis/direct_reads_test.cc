@@ -40,19 +40,19 @@ class DirectReadsTest : public ::testing::Test {
         .read_replica = std::bind_front(&DirectReadsTest::ReadReplica, this),
         .leads = [](raft::GroupId) { return true; }};
   }
-  server::ReplicaValues ReadReplica(absl::Span<const absl::string_view> keys,
+  server::ReplicaValues ReadReplica(absl::Span<const server::ReplicaKey> keys,
                                     bool may_wait) {
     if (!has_replica_) return std::nullopt;
     std::vector<kv::Value> values;
     if (cold_ && !may_wait) return values;
     const Keys& all = outdated_ ? *outdated_ : backend_.keys;
-    for (const absl::string_view key : keys) {
+    for (const auto& [key, only_version] : keys) {
       kv::Value& value = values.emplace_back();
       const auto found = all.find(std::string(key));
       value.found = found != all.end();
       if (!value.found) continue;
       const FakeBackend::Stored& stored = found->second;
-      value.item() = {.value = stored.bytes,
+      value.item() = {.value = only_version ? "" : stored.bytes,
                       .version = stored.version,
                       .expiry = stored.expiry,
                       .type = stored.type};
