@@ -11,8 +11,7 @@ namespace {
 constexpr uint8_t kHighestTreeLevel = 40;
 constexpr size_t kSmallestEntryBytes = 4;
 
-[[gnu::always_inline]] inline bool ReadTreeEntry(Reader* in,
-                                                 TreeNode::Entry* entry) {
+bool ReadTreeEntry(Reader* in, TreeNode::Entry* entry) {
   return in->Bytes(&entry->order) && in->Bytes(&entry->data) &&
          in->Varint(&entry->page) && in->Varint(&entry->count);
 }
@@ -27,7 +26,7 @@ auto Position(std::vector<uint32_t>& all, size_t n) {
 
 }  // namespace
 
-bool TreeNode::ReadFrom(Reader* in) {
+[[gnu::flatten]] bool TreeNode::ReadFrom(Reader* in) {
   uint64_t size = 0;
   if (!in->Enum(kHighestTreeLevel, &level_) || !in->Varint(&size) ||
       size > in->rest().size() / kSmallestEntryBytes) {
@@ -67,18 +66,25 @@ void TreeNode::AppendTo(std::string* out) const {
   out->append(encoded().data(), encoded().size());
 }
 
-TreeNode::Entry TreeNode::operator[](size_t n) const {
+[[gnu::flatten]] TreeNode::Entry TreeNode::operator[](size_t n) const {
   Reader in(encoded().substr(starts_[n]));
   Entry entry;
   ReadTreeEntry(&in, &entry);
   return entry;
 }
 
-size_t TreeNode::Bound(absl::string_view order, bool upper) const {
+[[gnu::flatten]] size_t TreeNode::Bound(absl::string_view order,
+                                        bool upper) const {
   const absl::string_view all = encoded();
+  uint64_t wanted = 0;
+  const bool has_first = Reader(order).BigEndian64(&wanted);
   const auto is_before = [&](uint32_t start) {
     absl::string_view own;
     Reader(all.substr(start)).Bytes(&own);
+    // Hashes and scores nearly always differ in their first bytes.
+    uint64_t first = 0;
+    if (has_first && Reader(own).BigEndian64(&first) && first != wanted)
+      return first < wanted;
     return upper ? own <= order : own < order;
   };
   return absl::c_partition_point(starts_, is_before) - starts_.begin();

@@ -523,7 +523,11 @@ void Workspace::AddResults(std::vector<kv::StepResult> results) {
 std::unique_ptr<Workspace> Workspace::ForReplay() {
   auto next =
       std::make_unique<Workspace>(&fetched_, /*may_defer=*/false, &options_);
-  for (Item* const item : order_) item->second = {item->second.fetched};
+  for (Item* const item : order_) {
+    const KeyState* const fetched = item->second.fetched;
+    std::destroy_at(&item->second);  // an assignment takes much longer
+    new (&item->second) Entry{.fetched = fetched};
+  }
   next->entries_ = std::move(entries_);
   next->order_ = std::move(order_);
   next->results_ = std::move(results_);
