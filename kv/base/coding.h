@@ -94,12 +94,10 @@ class Reader {
   }
 
   bool Varint(uint64_t* out) {
-    const auto [value, size] = !rest_.empty() && (rest_[0] & 0x80) == 0
-                                   ? Number{static_cast<uint8_t>(rest_[0]), 1}
-                                   : LongVarint(rest_);
-    *out = value;
-    rest_.remove_prefix(size);
-    return size > 0;
+    if (rest_.empty() || (rest_[0] & 0x80) != 0) return LongVarint(out);
+    *out = static_cast<uint8_t>(rest_[0]);
+    rest_.remove_prefix(1);
+    return true;
   }
 
   // A varint length and as many bytes; a view into what is read.
@@ -159,25 +157,20 @@ class Reader {
   bool done() const { return rest_.empty(); }
 
  private:
-  struct Number {
+  bool LongVarint(uint64_t* out) {
     uint64_t value = 0;
-    size_t size = 0;  // of its encoding; 0 if that is malformed
-  };
-
-  // Apart and static, so that callers inline the rest and keep the reader in
-  // registers.
-  [[gnu::noinline]] static Number LongVarint(absl::string_view bytes) {
-    uint64_t value = 0;
-    const size_t most = std::min(kMaxVarintBytes, bytes.size());
+    const size_t most = std::min(kMaxVarintBytes, rest_.size());
     for (size_t i = 0; i < most; ++i) {
-      const uint64_t byte = static_cast<uint8_t>(bytes[i]);
+      const uint64_t byte = static_cast<uint8_t>(rest_[i]);
       value |= (byte & 0x7f) << (7 * i);
       if (byte & 0x80) continue;
-      if (i == kMaxVarintBytes - 1 && byte > 1) return {};  // over 64 bits
-      if (byte == 0) return {};  // not the shortest form
-      return {value, i + 1};
+      if (i == kMaxVarintBytes - 1 && byte > 1) return false;  // over 64 bits
+      if (byte == 0) return false;  // not the shortest form
+      rest_.remove_prefix(i + 1);
+      *out = value;
+      return true;
     }
-    return {};
+    return false;
   }
 
   template <typename T>
