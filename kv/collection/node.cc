@@ -26,7 +26,7 @@ auto Position(std::vector<uint32_t>& all, size_t n) {
 
 }  // namespace
 
-bool TreeNode::ReadFrom(Reader* in) {
+[[gnu::flatten]] bool TreeNode::ReadFrom(Reader* in) {
   uint64_t size = 0;
   if (!in->Enum(kHighestTreeLevel, &level_) || !in->Varint(&size) ||
       size > in->rest().size() / kSmallestEntryBytes) {
@@ -35,8 +35,9 @@ bool TreeNode::ReadFrom(Reader* in) {
   Reader entries = *in;
   starts_.resize(size);
   counts_.resize(level_ == 0 ? 0 : size);
+  const size_t all = entries.rest().size();
   for (size_t n = 0; n < size; ++n) {
-    starts_[n] = in->rest().size() - entries.rest().size();
+    starts_[n] = all - entries.rest().size();
     Entry entry;
     if (!ReadTreeEntry(&entries, &entry)) return false;
     bytes_ += BytesOfEntry(entry);
@@ -46,7 +47,7 @@ bool TreeNode::ReadFrom(Reader* in) {
     }
     count_ += counts_[n] = entry.count;
   }
-  stored_ = in->rest().substr(0, in->rest().size() - entries.rest().size());
+  stored_ = in->rest().substr(0, all - entries.rest().size());
   *in = entries;
   return level_ == 0 || size > 0;
 }
@@ -65,18 +66,25 @@ void TreeNode::AppendTo(std::string* out) const {
   out->append(encoded().data(), encoded().size());
 }
 
-TreeNode::Entry TreeNode::operator[](size_t n) const {
+[[gnu::flatten]] TreeNode::Entry TreeNode::operator[](size_t n) const {
   Reader in(encoded().substr(starts_[n]));
   Entry entry;
   ReadTreeEntry(&in, &entry);
   return entry;
 }
 
-size_t TreeNode::Bound(absl::string_view order, bool upper) const {
+[[gnu::flatten]] size_t TreeNode::Bound(absl::string_view order,
+                                        bool upper) const {
   const absl::string_view all = encoded();
+  uint64_t wanted = 0;
+  const bool has_first = Reader(order).BigEndian64(&wanted);
   const auto is_before = [&](uint32_t start) {
     absl::string_view own;
     Reader(all.substr(start)).Bytes(&own);
+    // Hashes and scores nearly always differ in their first bytes.
+    uint64_t first = 0;
+    if (has_first && Reader(own).BigEndian64(&first) && first != wanted)
+      return first < wanted;
     return upper ? own <= order : own < order;
   };
   return absl::c_partition_point(starts_, is_before) - starts_.begin();
@@ -96,8 +104,8 @@ size_t TreeNode::FindChild(uint64_t* rank) const {
 
 void TreeNode::Splice(size_t start, size_t next, const Entry& entry) {
   Own();
-  std::string added;
-  added.reserve(BytesOfEntry(entry));
+  thread_local std::string added;
+  added.clear();
   bytes_ += BytesOfEntry(entry);
   AppendBytes(&added, entry.order);
   AppendBytes(&added, entry.data);
