@@ -243,14 +243,16 @@ int CertServer(Context& context, const CertArguments& arguments) {
 int CertUser(Context& context, const CertArguments& arguments) {
   const absl::StatusOr<Role> role = ParseRole(arguments.role);
   if (!role.ok()) return CertFailure(context, role.status());
-  if (*role > Role::kWriter && !arguments.prefixes.empty()) {
-    return context.Fail(kUsage,
-                        "--prefix requires --role reader or --role writer");
+  if (const absl::Status valid = CheckRoleOptions(arguments); !valid.ok()) {
+    return context.FailUsage(valid);
   }
   pki::CertificateWish wish;
   wish.name = arguments.names.front();
   for (const std::string& prefix : arguments.prefixes) {
     wish.grants.push_back({*role, prefix});
+  }
+  for (const std::string& prefix : arguments.read_prefixes) {
+    wish.grants.push_back({Role::kReader, prefix});
   }
   if (wish.grants.empty()) wish.grants.push_back({*role, ""});
   const int code = IssueCertificate(context, arguments, std::move(wish));

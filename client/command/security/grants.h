@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "client/command/base/command.h"
 #include "kv/net/principal.h"
 
@@ -23,10 +24,15 @@ struct CertArguments {
   std::string role = "reader";
   std::vector<std::string> prefixes;
   std::vector<std::string> namespaces;  // of a token: more prefixes, by name
+  // What a writer of those may read besides.
+  std::vector<std::string> read_prefixes;
+  std::vector<std::string> read_namespaces;
 };
 
-// --role and --prefix.
+// --role, --prefix and --read-prefix.
 void AddRoles(CLI::App* verb, CertArguments* a);
+// INVALID_ARGUMENT if the options for roles do not fit together.
+absl::Status CheckRoleOptions(const CertArguments& a);
 // --write-ca.
 void AddWriteCa(CLI::App* verb, CertArguments* a);
 // "reader", "writer of orders/*"

@@ -36,11 +36,11 @@ absl::StatusOr<v1::ListTokensResponse> ListTokens(const Context& context,
       {context.Timeout(admin::kPerChange)});
 }
 
-// Adds a grant for each prefix and namespace, or else one for all keys.
-int AddGrants(Context& context, const CertArguments& arguments,
-              const ClusterView& cluster, v1::Token* token) {
-  std::vector<std::string> prefixes = arguments.prefixes;
-  for (const std::string& name : arguments.namespaces) {
+// Adds a grant of `role` for each prefix and namespace.
+int AddGrants(Context& context, const ClusterView& cluster,
+              const std::string& role, std::vector<std::string> prefixes,
+              const std::vector<std::string>& namespaces, v1::Token* token) {
+  for (const std::string& name : namespaces) {
     const auto* found = admin::FindNamespaceView(cluster.namespaces, name);
     if (found == nullptr) {
       return context.Fail(kUsage,
@@ -53,10 +53,9 @@ int AddGrants(Context& context, const CertArguments& arguments,
     }
     prefixes.push_back(found->settings.prefix());
   }
-  if (prefixes.empty()) prefixes.emplace_back();
   for (const std::string& prefix : prefixes) {
     v1::Grant* const grant = token->add_grants();
-    grant->set_role(arguments.role);
+    grant->set_role(role);
     grant->set_prefix(prefix);
   }
   return kOk;
@@ -78,12 +77,8 @@ std::vector<std::string> NamespacesOfToken(const v1::Token& token,
 }
 
 int TokenAdd(Context& context, const CertArguments& arguments) {
-  if (arguments.role == "admin" &&
-      (!arguments.prefixes.empty() || !arguments.namespaces.empty())) {
-    return context.Fail(
-        kUsage,
-        absl::StrCat(arguments.prefixes.empty() ? "--namespace" : "--prefix",
-                     " requires --role reader or --role writer"));
+  if (const absl::Status valid = CheckRoleOptions(arguments); !valid.ok()) {
+    return context.FailUsage(valid);
   }
   std::array<unsigned char, 32> secret;
   if (RAND_bytes(secret.data(), secret.size()) != 1) {
@@ -106,7 +101,15 @@ int TokenAdd(Context& context, const CertArguments& arguments) {
         "namespace= in the connection string does not restrict a token; add "
         "`--namespace NAME` after `token add`, or omit namespace=");
   }
-  if (const int code = AddGrants(context, arguments, cluster.view, token)) {
+  if (const int code =
+          AddGrants(context, cluster.view, arguments.role, arguments.prefixes,
+                    arguments.namespaces, token)) {
+    return code;
+  }
+  if (token->grants().empty()) token->add_grants()->set_role(arguments.role);
+  if (const int code =
+          AddGrants(context, cluster.view, "reader", arguments.read_prefixes,
+                    arguments.read_namespaces, token)) {
     return code;
   }
   const auto before = ListTokens(context, cluster);
@@ -211,6 +214,11 @@ void AddToken(Command* app) {
   AddWriteCa(add, a);
   add->add_option("--namespace", a->namespaces,
                   "Limit access to the keys of this namespace (repeatable)")
+      ->type_name("NAME")
+      ->expected(1)
+      ->take_all();
+  add->add_option("--read-namespace", a->read_namespaces,
+                  "Also allow reading the keys of this namespace (repeatable)")
       ->type_name("NAME")
       ->expected(1)
       ->take_all();
