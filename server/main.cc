@@ -250,6 +250,7 @@ int RunNode(const CommandLine& line, const Configuration& found,
     return Complain(InvalidAt(kMachineVariable, s.message()), kExitUsage);
   }
   config.settings = settings;
+  config.places = found.places;
   config.memory = memory;
   config.probes = &probes;
   if (found.single) {

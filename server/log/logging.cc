@@ -144,22 +144,24 @@ LogMemory& RecentLog() {
   return *memory;
 }
 
-absl::Status StartLogging(const LogOptions& options) {
-  size_t level = 0;
-  while (level < kLevelNames.size() && kLevelNames[level] != options.level) {
-    ++level;
-  }
-  if (level == kLevelNames.size()) {
+absl::Status SetLogLevel(absl::string_view name) {
+  const auto found = std::ranges::find(kLevelNames, name);
+  if (found == kLevelNames.end()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("unknown log level '", options.level, "'"));
+        absl::StrCat("unknown log level '", name, "'"));
   }
+  lowest_level.store(static_cast<LogLevel>(found - kLevelNames.begin()));
+  return absl::OkStatus();
+}
+
+absl::Status StartLogging(const LogOptions& options) {
   if (options.format != "text" && options.format != "json") {
     return absl::InvalidArgumentError(
         absl::StrCat("unknown log format '", options.format, "'"));
   }
+  if (absl::Status set = SetLogLevel(options.level); !set.ok()) return set;
   json_lines.store(options.format == "json");
   LineOutput::Get().SetNode(options.node);
-  lowest_level.store(static_cast<LogLevel>(level));
   gpr_set_log_function(LogForGrpc);
   return absl::OkStatus();
 }

@@ -59,6 +59,8 @@ struct LogOptions {
 // INVALID_ARGUMENT for a word that is not known; nothing is changed then.
 // Also takes over what gRPC has to say (its errors and warnings).
 absl::Status StartLogging(const LogOptions& options);
+// Changes only the level, with the same error.
+absl::Status SetLogLevel(absl::string_view name);
 
 // Leaves all writing to standard error to a thread of its own (log_writer.h),
 // for good; once. What libraries print there comes as lines of the log, and a

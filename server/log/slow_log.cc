@@ -40,10 +40,14 @@ Phase SlowRequest::LongestPhase() const {
 }
 
 SlowLog::SlowLog(uint32_t threshold_ms, const Clock* clock)
-    : threshold_nanos_(threshold_ms == 0 ? UINT64_MAX
-                                         : uint64_t{threshold_ms} * 1'000'000),
-      clock_(clock),
-      lines_(kSlowLineSeconds, clock) {}
+    : clock_(clock), lines_(kSlowLineSeconds, clock) {
+  SetThreshold(threshold_ms);
+}
+
+void SlowLog::SetThreshold(uint32_t threshold_ms) {
+  threshold_nanos_ =
+      threshold_ms == 0 ? UINT64_MAX : uint64_t{threshold_ms} * 1'000'000;
+}
 
 void SlowLog::Add(const Operation& request, const kv::Result& result,
                   uint64_t elapsed_nanos) {

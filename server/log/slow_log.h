@@ -6,6 +6,7 @@
 #define KV739_SERVER_LOG_SLOW_LOG_H_
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -44,12 +45,14 @@ class SlowLog {
 
   // With a threshold of 0, no request is slow.
   SlowLog(uint32_t threshold_ms, const Clock* clock);
+  void SetThreshold(uint32_t threshold_ms);
 
   // For every answered request. `result` must have its label.
   void Observe(const Operation& request, const kv::Result& result,
                uint64_t now_nanos) {
     const uint64_t elapsed = request.Elapsed(now_nanos);
-    if (elapsed >= threshold_nanos_) [[unlikely]] {
+    if (elapsed >= threshold_nanos_.load(std::memory_order_relaxed))
+        [[unlikely]] {
       Add(request, result, elapsed);
     }
   }
@@ -62,7 +65,7 @@ class SlowLog {
            uint64_t elapsed_nanos);
   void Report(const SlowRequest& slow);
 
-  const uint64_t threshold_nanos_;
+  std::atomic<uint64_t> threshold_nanos_ = 0;
   const Clock* const clock_;
   LogLimit lines_;
   mutable std::mutex mutex_;  // guards what follows

@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "server/auth/reload_trigger.h"
 #include "server/config/settings.h"
+#include "server/config/settings_layers.h"
 #include "server/frontend/http/startup_probes.h"
 #include "server/join/joining.h"
 #include "server/os/exit_code.h"
@@ -22,6 +23,7 @@ struct NodeConfig {
   std::string zone;             // empty: as last reported
   std::string machine;          // empty: its address tells
   Settings settings;
+  SettingPlaces places;  // of the settings that are not defaults
   MemoryBudget memory;
   // Requests to reload the TLS files, also while the start waits.
   std::shared_ptr<ReloadTrigger> reload = std::make_shared<ReloadTrigger>();

@@ -4,6 +4,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/time/clock.h"
 #include "kv/cluster/zone_layout.h"
+#include "server/config/running_settings.h"
 #include "server/join/node_questions.h"
 #include "server/log/logging.h"
 #include "server/membership/peer_levels.h"
@@ -108,6 +109,8 @@ absl::Status NodeReplication::Listen() {
 AdminService::Rules NodeReplication::MakeAdminRules() {
   AdminService::Rules rules;
   rules.allow_die = settings_.allow_die;
+  rules.settings =
+      std::make_shared<RunningSettings>(settings_, config_.places, slow_log_);
   rules.stop = [this] {
     LogInfo(EventType::kServer, "shutdown requested");
     TellSupervisor(kv::SupervisorRequest::Verb::kStopping,

@@ -78,6 +78,7 @@ AdminService::AdminService(RpcLoop* loop, Rules rules)
   AddMethod("ChangeNamespace", &AdminService::ChangeNamespace);
   AddMethod("RemoveNamespace", &AdminService::RemoveNamespace);
   AddMethod("StartServer", &AdminService::StartServer);
+  AddMethod("ServerSettings", &AdminService::ServerSettings);
   AddMethod("Recover", &AdminService::Recover);
   AddMethod("Check", &AdminService::Check);
   AddMethod("Compact", &AdminService::Compact);

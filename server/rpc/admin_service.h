@@ -21,6 +21,8 @@
 
 namespace kv739::server {
 
+class RunningSettings;
+
 // "10.0.0.1" of gRPC's "ipv4:10.0.0.1:4711"; empty for other kinds of peer.
 std::string HostOfPeer(absl::string_view peer);
 
@@ -52,6 +54,8 @@ class AdminService {
     std::function<void(absl::string_view step,
                        absl::AnyInvocable<void(absl::StatusOr<std::string>)>)>
         recover;
+    // Without them, ServerSettings is UNIMPLEMENTED.
+    std::shared_ptr<RunningSettings> settings;
   };
 
   AdminService(RpcLoop* loop, Rules rules);
@@ -119,6 +123,8 @@ class AdminService {
       UnaryCall<v1::RemoveNamespaceRequest, v1::RemoveNamespaceResponse>* call);
   void StartServer(
       UnaryCall<v1::StartServerRequest, v1::StartServerResponse>* call);
+  void ServerSettings(
+      UnaryCall<v1::ServerSettingsRequest, v1::ServerSettingsResponse>* call);
   void Recover(UnaryCall<v1::RecoverRequest, v1::RecoverResponse>* call);
   void Check(UnaryCall<v1::CheckRequest, v1::CheckResponse>* call);
   void Compact(UnaryCall<v1::CompactRequest, v1::CompactResponse>* call);

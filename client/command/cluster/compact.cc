@@ -41,36 +41,11 @@ ExitCode ReportCompactFailure(Context& context, const ServerAnswer& server,
   return code;
 }
 
-// Those named, in that order and once each, or all that have not left.
-absl::StatusOr<std::vector<const ServerAnswer*>> ServersToCompact(
-    ClusterClient* client, const ClusterAnswers& answers,
-    std::vector<std::string> names) {
-  if (names.empty()) {
-    for (const v1::Node& node : answers.map->nodes()) {
-      if (node.state() != v1::LEFT) names.push_back(node.address());
-    }
-  }
-  std::vector<const ServerAnswer*> chosen;
-  for (const std::string& name : names) {
-    const auto found = std::ranges::find(
-        answers.servers, client->MappedName(name), &ServerAnswer::address);
-    if (found == answers.servers.end()) {
-      return absl::NotFoundError(absl::StrCat(
-          "no such server: ", name, "; `kv739 server list` shows them all"));
-    }
-    if (std::ranges::find(chosen, &*found) == chosen.end()) {
-      chosen.push_back(&*found);
-    }
-  }
-  return chosen;
-}
-
 int Compact(Context& context, const std::vector<std::string>& servers) {
   Interrupt interrupt;
   Survey cluster;
   if (const int code = FetchMap(context, &cluster)) return code;
-  const auto chosen =
-      ServersToCompact(cluster.client, cluster.answers, servers);
+  const auto chosen = ChooseServers(cluster, servers);
   if (!chosen.ok()) return context.FailUsage(chosen.status());
   const admin::CallOptions options = {
       .timeout = context.Timeout(kCompactTimeout),

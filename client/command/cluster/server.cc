@@ -94,8 +94,8 @@ void AddAddressArgument(Command* verb, std::string* address) {
 }
 
 void AddServer(Command* app) {
-  Command* server =
-      app->AddParent("server", "List, start, stop or remove servers");
+  Command* server = app->AddParent(
+      "server", "List, start, stop, configure or remove servers");
   auto* const address = app->Keep<std::string>();
   bool* const is_new = app->Keep(false);
   bool* const now = app->Keep(false);
@@ -127,6 +127,7 @@ void AddServer(Command* app) {
   AddLeave(server, "leave",
            "Remove servers permanently (same as `member remove`)",
            {"kv739 server leave db6:50051"});
+  AddServerSettings(server);
 }
 
 }  // namespace kv739::command

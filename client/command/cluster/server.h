@@ -17,6 +17,8 @@ void AddAddressArgument(Command* verb, std::string* address);
 // The command that removes servers permanently.
 Command* AddLeave(Command* parent, const char* name, const char* what,
                   Examples examples);
+// `server settings` and `server set`.
+void AddServerSettings(Command* server);
 
 }  // namespace kv739::command
 

@@ -65,6 +65,30 @@ ClusterClient::Retry RetryWhileLeaderChanges() {
   };
 }
 
+absl::StatusOr<std::vector<const ServerAnswer*>> ChooseServers(
+    const Survey& cluster, std::vector<std::string> names) {
+  const ClusterAnswers& answers = cluster.answers;
+  if (names.empty()) {
+    for (const v1::Node& node : answers.map->nodes()) {
+      if (node.state() != v1::LEFT) names.push_back(node.address());
+    }
+  }
+  std::vector<const ServerAnswer*> chosen;
+  for (const std::string& name : names) {
+    const auto found =
+        std::ranges::find(answers.servers, cluster.client->MappedName(name),
+                          &ServerAnswer::address);
+    if (found == answers.servers.end()) {
+      return absl::NotFoundError(absl::StrCat(
+          "no such server: ", name, "; `kv739 server list` shows them all"));
+    }
+    if (std::ranges::find(chosen, &*found) == chosen.end()) {
+      chosen.push_back(&*found);
+    }
+  }
+  return chosen;
+}
+
 int FailRequest(const Context& context, const std::string& what,
                 const absl::Status& status) {
   ExitCode code = kNo;

@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "client/command/base/context.h"
@@ -27,6 +28,11 @@ int FetchMap(Context& context, Survey* cluster,
              absl::Duration each = kPerServer);
 // Also fails without a leader of group 0.
 int FindDirectoryLeader(Context& context, Survey* cluster);
+
+// Those named, in that order and once each, or all that have not left. Call it
+// after FetchMap().
+absl::StatusOr<std::vector<const ServerAnswer*>> ChooseServers(
+    const Survey& cluster, std::vector<std::string> names);
 
 // "`what`: reason", for a request that only reads, and for a change.
 int FailRequest(const Context& context, const std::string& what,
