@@ -116,17 +116,17 @@ absl::Status RpcServer::Listen() {
       builder.AddCompletionQueue(), std::make_shared<RpcShared>(),
       options_.clock, options_.access, &dispatcher_);
   loop_->shared()->counts = options_.counts;
-  loop_->callers()->certificates()->SetConnections(
-      grpc_clients_->connections());
+  loop_->callers()->SetConnections(grpc_clients_->connections(), descriptors_);
   key_value_ = std::make_unique<KeyValueService>(
       loop_.get(), options_.key_value, options_.forward_by_default);
   cluster_ = std::make_unique<ClusterService>(
-      loop_.get(), ClusterService::Node{
-                       options_.transport.cluster_id, options_.transport.self,
-                       options_.address, [this] { return healthy_; },
-                       options_.problems, options_.notices, options_.tick_ms,
-                       options_.resources, options_.slow_log, options_.history,
-                       options_.transport.strangers, options_.encryption});
+      loop_.get(),
+      ClusterService::Node{
+          options_.transport.cluster_id, options_.transport.self,
+          options_.address, [this] { return healthy_; }, options_.problems,
+          options_.notices, options_.tick_ms, options_.resources,
+          options_.slow_log, options_.history, options_.transport.strangers,
+          options_.encryption, descriptors_});
   admin_ = std::make_unique<AdminService>(loop_.get(), options_.admin);
   health_ = std::make_unique<HealthService>(loop_.get());
   poller_ = std::make_unique<Poller>();
@@ -175,16 +175,18 @@ absl::Status RpcServer::Listen() {
 void RpcServer::Accept(std::vector<Socket> sockets) {
   Acceptor::Options options;
   options.access = options_.access;
+  options.descriptors = descriptors_;
   options.on_peer = [this](Stream stream, const PeerIdentity& identity) {
     transport_->Accept(std::move(stream), identity);
   };
   options.on_bad_peer = [this](int fd, const absl::Status& why) {
     transport_->RefuseOpening(fd, why);
   };
-  options.on_client = [this](Stream stream) {
-    clients_->Accept(std::move(stream));
+  options.on_client = [this](Stream stream, SharedPool::Place place) {
+    clients_->Accept(std::move(stream), std::move(place));
   };
-  options.on_other = [this](Socket socket, int listener, bool tls) {
+  options.on_other = [this](Socket socket, int listener, bool tls,
+                            SharedPool::Place place) {
     // Other servers and local commands need this very server.
     FailedClients& failed = loop_->shared()->failed_clients;
     if (failed.recording() && !IsOfCluster(socket.fd()) &&
@@ -194,7 +196,7 @@ void RpcServer::Accept(std::vector<Socket> sockets) {
     if (options_.client_sockets != nullptr) {
       options_.client_sockets->Add(socket.fd());
     }
-    grpc_clients_->Take(std::move(socket), listener, tls);
+    grpc_clients_->Take(std::move(socket), listener, tls, std::move(place));
   };
   options.on_stranger = [this](const std::string& from,
                                const absl::Status& why) {
@@ -325,6 +327,11 @@ void RpcServer::SendClientsAway() {
       key_value_->EndStreams("this server cannot serve; use another server");
     });
   });
+}
+
+void RpcServer::CheckConnections() {
+  grpc_clients_->connections()->ForgetClosed();
+  descriptors_->pool().CloseWithdrawn(MonotonicTime());
 }
 
 void RpcServer::Shutdown(absl::Time deadline) {

@@ -102,6 +102,10 @@ class RpcServer {
   RpcServer& operator=(const RpcServer&) = delete;
 
   const Dispatcher* dispatcher() const { return &dispatcher_; }
+  // For the other ports, too.
+  const std::shared_ptr<ClientDescriptors>& descriptors() const {
+    return descriptors_;
+  }
   int port() const { return port_; }
   // What it listens on: "10.0.0.1:4711", ...
   const std::vector<std::string>& listening() const { return listening_; }
@@ -129,6 +133,9 @@ class RpcServer {
   // Requests in flight get their results, and new connections are served. Any
   // thread, until Shutdown().
   void SendClientsAway();
+  // Closes the connections of callers whose credentials were withdrawn, for all
+  // protocols. Call it about once per second, on any thread.
+  void CheckConnections();
   // Refuses new calls, waits for those under way until the deadline, cancels
   // the rest, ends the peers' streams and joins the thread.
   void Shutdown(absl::Time deadline);
@@ -167,6 +174,8 @@ class RpcServer {
 
   RpcServerOptions options_;
   Dispatcher dispatcher_;
+  const std::shared_ptr<ClientDescriptors> descriptors_ =
+      std::make_shared<ClientDescriptors>(options_.access);
   std::atomic<bool> draining_{false};
   RequestHandler* handler_ = nullptr;
   int port_ = 0;

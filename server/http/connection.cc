@@ -35,6 +35,7 @@ namespace kv739::http {
 namespace {
 
 using SteadyClock = std::chrono::steady_clock;
+using server::SharedPool;
 
 // How long what a client still sends is taken and thrown away after our last
 // word: closed at once, the answer would be lost with it.
@@ -89,15 +90,21 @@ class BeastConnection final
         stream_(std::move(socket)) {}
 
   void Start(std::function<void(Connection*)> on_closed) override {
-    Watch(std::move(on_closed));
+    on_closed_ = std::move(on_closed);
+    const int fd = stream_.fd();
+    watch_ = parts_.poller->Watch(fd, events_, shared_from_this());
+    SharedPool& pool = *parts_.pools->connections;
+    while (!pool.has_room() && pool.CloseIdle()) {
+    }
+    place_ = pool.Add(AsMember(), pool.has_room());
+    // The port's own limits bound its descriptors, so there is always room.
+    if (const auto& descriptors = parts_.pools->descriptors) {
+      descriptor_ =
+          descriptors->Add(fd, server::SocketMember(fd, parts_.poller),
+                           /*has_room=*/true);
+    }
     AwaitRequest();
     OnReady(EPOLLIN);  // the request has often arrived already
-  }
-
-  void Refuse(Response response,
-              std::function<void(Connection*)> on_closed) override {
-    Watch(std::move(on_closed));
-    Guarded([&] { Reject(std::move(response)); });
   }
 
   void Close() override {
@@ -105,11 +112,12 @@ class BeastConnection final
     state_ = State::kClosed;
     parts_.poller->Cancel(&timer_);
     parts_.poller->Unwatch(watch_, stream_.fd());
+    place_ = {};
+    descriptor_ = {};
     stream_.Close();
     DropRequest();
     DropResponse();
     producer_ = nullptr;
-    SetFollower(false);
     if (auto on_closed = std::exchange(on_closed_, nullptr)) on_closed(this);
   }
 
@@ -125,12 +133,6 @@ class BeastConnection final
     if (is_quiet || (producer_ != nullptr && is_read_)) Finish();
   }
 
-  State state() const override { return state_; }
-  bool is_follower() const override { return follower_; }
-  absl::Duration in_state() const override {
-    return absl::FromChrono(SteadyClock::now() - since_);
-  }
-
   void OnReady(uint32_t events) override {
     if ((events & (EPOLLERR | EPOLLHUP)) != 0) events |= EPOLLIN | EPOLLOUT;
     if ((events & AwaitedEvents()) == 0) return WaitFor(AwaitedEvents());
@@ -141,9 +143,33 @@ class BeastConnection final
  private:
   using Continuation = void (BeastConnection::*)();
 
-  void Watch(std::function<void(Connection*)> on_closed) {
-    on_closed_ = std::move(on_closed);
-    watch_ = parts_.poller->Watch(stream_.fd(), events_, shared_from_this());
+  enum class State : uint8_t {
+    kIdle,       // between requests
+    kReceiving,  // part of a request is there
+    kAnswering,  // waits for a handler or a producer
+    kSending,
+    kLeaving,  // all is said; the client has not ended its side
+    kClosed,
+  };
+
+  absl::Duration in_state() const {
+    return absl::FromChrono(SteadyClock::now() - since_);
+  }
+
+  SharedPool::Idleness Idleness() const {
+    using Activity = SharedPool::Activity;
+    if (state_ == State::kAnswering) {
+      return {Activity::kAwaitsServer, in_state()};
+    }
+    const bool idle = state_ == State::kIdle || state_ == State::kLeaving;
+    return {idle ? Activity::kIdle : Activity::kAwaitsClient, in_state()};
+  }
+
+  SharedPool::Member AsMember() {
+    return {.address = client_,
+            .idle = [this] { return Idleness(); },
+            .close = [this] { shared_from_this()->Close(); },
+            .poller = parts_.poller};
   }
 
   uint32_t AwaitedEvents() const {
@@ -408,6 +434,13 @@ class BeastConnection final
       }
       if (*caller != nullptr) request_.caller = *std::move(caller);
     }
+    caller_ = request_.caller;
+    absl::Status room = place_.Claim(caller_);
+    if (room.ok()) room = descriptor_.Claim(caller_);
+    if (!room.ok()) {
+      return Reject(
+          Error(503, "too_many_connections", room.message(), "retry later"));
+    }
     if (auto error = RejectHeaders(request_, match.options)) {
       return Send(*std::move(error));
     }
@@ -450,23 +483,25 @@ class BeastConnection final
   }
 
   void OnReply(Response response, MemoryBudget::Lease lease) {
-    const size_t limit = parts_.limits->followers;
-    SetFollower(response.producer != nullptr &&
-                (follower_ || *parts_.followers < limit));
+    const absl::Status room = SetFollower(response.producer != nullptr);
     if (follower_) return Follow(std::move(response));
-    if (response.producer != nullptr) {
-      response = Error(503, "overloaded",
-                       absl::StrCat(limit,
-                                    " long polls and streams are already "
-                                    "open on this port, which is the limit"),
-                       "retry later, or use another server");
+    if (!room.ok()) {
+      response = Error(503, "overloaded", room.message(), "retry later");
     }
     Send(std::move(response), std::move(lease));
   }
 
-  void SetFollower(bool follower) {
-    if (std::exchange(follower_, follower) == follower) return;
-    follower ? ++*parts_.followers : --*parts_.followers;
+  // Moves the connection to the other pool. Only a new follower needs room.
+  absl::Status SetFollower(bool follower) {
+    if (follower == follower_) return absl::OkStatus();
+    SharedPool& pool =
+        follower ? *parts_.pools->followers : *parts_.pools->connections;
+    SharedPool::Place place =
+        pool.Add(AsMember(), !follower || pool.has_room());
+    if (absl::Status room = place.Claim(caller_); !room.ok()) return room;
+    place_ = std::move(place);
+    follower_ = follower;
+    return absl::OkStatus();
   }
 
   void Follow(Response response) {
@@ -681,6 +716,9 @@ class BeastConnection final
   const ConnectionParts parts_;
   const std::string client_;
   Stream stream_;
+  SharedPool::Place place_;  // among the connections, or the followers
+  SharedPool::Place descriptor_;
+  server::Caller caller_;  // of the latest request
   server::Poller::WatchId watch_ = 0;
   uint32_t events_ = EPOLLIN;           // that the poller reports
   Continuation on_readable_ = nullptr;  // each of these is called once
@@ -729,6 +767,18 @@ class BeastConnection final
 };
 
 }  // namespace
+
+Pools::Pools(const Limits& limits, const server::Access* access)
+    : connections(std::make_shared<SharedPool>(
+          SharedPool::Options{.access = access,
+                              .members = "busy HTTP connections",
+                              .remedy = "use another server",
+                              .capacity = limits.connections})),
+      followers(std::make_shared<SharedPool>(
+          SharedPool::Options{.access = access,
+                              .members = "HTTP long polls and streams",
+                              .remedy = "use another server",
+                              .capacity = limits.followers})) {}
 
 std::shared_ptr<Connection> Connection::Make(Socket socket,
                                              ConnectionParts parts) {

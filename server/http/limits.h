@@ -10,7 +10,8 @@
 namespace kv739::http {
 
 struct Limits {
-  // A further client takes the place of the one that has been idle longest.
+  // A further client takes the place of an idle one. Callers share both limits
+  // as server/net/shared_pool.h describes.
   size_t connections = 128;
   // Further connections, whose latest response has a Producer; beyond them 503.
   size_t followers = 128;

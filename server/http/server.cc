@@ -15,7 +15,6 @@
 #include "absl/strings/str_cat.h"
 #include "server/base/notification.h"
 #include "server/http/connection.h"
-#include "server/http/error.h"
 #include "server/http/exceptions.h"
 #include "server/http/router.h"
 #include "server/net/listener.h"
@@ -74,7 +73,8 @@ class PollingWorker : public Worker {
 
 class Server::Impl {
  public:
-  Impl(const Limits& limits, std::shared_ptr<const server::Access> access)
+  Impl(const Limits& limits, std::shared_ptr<const server::Access> access,
+       std::shared_ptr<server::ClientDescriptors> descriptors)
       : limits_(limits),
         access_(std::move(access)),
         listener_(worker_->poller(),
@@ -82,9 +82,11 @@ class Server::Impl {
                        [this](Socket socket, size_t /*index*/) {
                          RunCatching([&] { Serve(std::move(socket)); });
                        },
-                   .make_room = [this] { MakeRoom(); },
+                   .make_room = [this] { pools_.connections->CloseIdle(); },
                    .spares = kSpares,
-                   .accepts_per_turn = kAcceptsAtOnce}) {}
+                   .accepts_per_turn = kAcceptsAtOnce}) {
+    pools_.descriptors = std::move(descriptors);
+  }
 
   void EndKeepAlive() { *draining_ = true; }
   void SendClientsAway() {
@@ -143,53 +145,15 @@ class Server::Impl {
   }
 
  private:
-  bool IsFull() const {
-    return connections_.size() - *followers_ >= limits_.connections;
-  }
-
   void Serve(Socket socket) {
     const int on = 1;
     setsockopt(socket.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    while (IsFull() && MakeRoom()) {
-    }
-    const bool room = !IsFull();
     const auto connection = Connection::Make(
-        std::move(socket),
-        {worker_->poller(), worker_, &router_, &limits_, request_memory_,
-         response_memory_, access_, hooks_.response, followers_, draining_});
+        std::move(socket), {worker_->poller(), worker_, &router_, &limits_,
+                            &pools_, request_memory_, response_memory_, access_,
+                            hooks_.response, draining_});
     connections_.insert(connection);
-    const auto on_closed = [this](Connection* closed) { OnClosed(closed); };
-    if (room) return connection->Start(on_closed);
-    connection->Refuse(Error(503, "too_many_connections",
-                             absl::StrCat("all ", limits_.connections,
-                                          " connections are busy"),
-                             "retry later"),
-                       on_closed);
-  }
-
-  // Closes the connection that is missed least: the one that has been idle
-  // longest, else the one whose client has kept us waiting longest. False when
-  // all wait for us.
-  bool MakeRoom() {
-    std::shared_ptr<Connection> least;
-    const auto rank = [](const Connection& connection) {
-      const Connection::State state = connection.state();
-      const bool idle = state == Connection::State::kIdle ||
-                        state == Connection::State::kLeaving;
-      return std::make_pair(idle, connection.in_state());
-    };
-    for (const auto& connection : connections_) {
-      if (connection->state() == Connection::State::kAnswering ||
-          connection->is_follower()) {
-        continue;
-      }
-      if (least == nullptr || rank(*connection) > rank(*least)) {
-        least = connection;
-      }
-    }
-    if (least == nullptr) return false;
-    least->Close();
-    return true;
+    connection->Start([this](Connection* closed) { OnClosed(closed); });
   }
 
   void OnClosed(Connection* connection) {
@@ -213,6 +177,7 @@ class Server::Impl {
       std::make_shared<MemoryBudget>(limits_.request_memory);
   const std::shared_ptr<MemoryBudget> response_memory_ =
       std::make_shared<MemoryBudget>(limits_.response_memory);
+  Pools pools_{limits_, access_.get()};
   Router router_;
   const std::shared_ptr<PollingWorker> worker_ =
       std::make_shared<PollingWorker>();
@@ -220,7 +185,6 @@ class Server::Impl {
   server::Listener listener_;
   uint16_t port_ = 0;
   absl::flat_hash_set<std::shared_ptr<Connection>> connections_;
-  const std::shared_ptr<size_t> followers_ = std::make_shared<size_t>(0);
   const std::shared_ptr<std::atomic<bool>> draining_ =
       std::make_shared<std::atomic<bool>>();
   bool started_ = false;
@@ -229,8 +193,10 @@ class Server::Impl {
 };
 
 Server::Server(const Limits& limits,
-               std::shared_ptr<const server::Access> access)
-    : impl_(std::make_unique<Impl>(limits, std::move(access))) {}
+               std::shared_ptr<const server::Access> access,
+               std::shared_ptr<server::ClientDescriptors> descriptors)
+    : impl_(std::make_unique<Impl>(limits, std::move(access),
+                                   std::move(descriptors))) {}
 Server::~Server() = default;
 std::shared_ptr<Worker> Server::worker() const { return impl_->worker(); }
 void Server::EndKeepAlive() { impl_->EndKeepAlive(); }

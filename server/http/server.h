@@ -15,15 +15,19 @@
 #include "server/http/message.h"
 #include "server/http/router.h"
 #include "server/http/worker.h"
+#include "server/net/client_descriptors.h"
 
 namespace kv739::http {
 
 class Server {
  public:
   // `access` says whether there is TLS; who may do what is for handlers.
-  explicit Server(const Limits& limits,
-                  std::shared_ptr<const server::Access> access =
-                      std::make_shared<server::Access>());
+  // The connections are also counted among `descriptors`, if given.
+  explicit Server(
+      const Limits& limits,
+      std::shared_ptr<const server::Access> access =
+          std::make_shared<server::Access>(),
+      std::shared_ptr<server::ClientDescriptors> descriptors = nullptr);
   // Takes no more requests, and waits for the answers that are due, for
   // Limits::stop_time at most; those that come later are dropped.
   ~Server();

@@ -184,9 +184,10 @@ class WaitingServer : public Presence {
       calls_.Note({RemoteHostOf(stream.fd()), nullptr});
     };
     options.on_bad_peer = [](int, const absl::Status&) {};
-    options.on_client = [](Stream) {};
-    options.on_other = [this](Socket socket, int listener, bool tls) {
-      clients_->Take(std::move(socket), listener, tls);
+    options.on_client = [](Stream, SharedPool::Place) {};
+    options.on_other = [this](Socket socket, int listener, bool tls,
+                              SharedPool::Place place) {
+      clients_->Take(std::move(socket), listener, tls, std::move(place));
     };
     options.on_stranger = [this](const std::string& from,
                                  const absl::Status& why) {

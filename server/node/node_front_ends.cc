@@ -40,6 +40,7 @@ absl::Status NodeFrontEnds::Start() {
   StartHttp();
   if (absl::Status status = StartRedis(); !status.ok()) return status;
   TickMonitor();
+  CheckConnections();
   monitor_thread_.Start();
   return absl::OkStatus();
 }
@@ -56,6 +57,11 @@ void NodeFrontEnds::TickMonitor() {
             "closing client connections, because this server cannot serve");
   rpc_->SendClientsAway();
   if (http_ != nullptr) http_->SendClientsAway();
+}
+
+void NodeFrontEnds::CheckConnections() {
+  monitor_thread_.After(absl::Seconds(1), [this] { CheckConnections(); });
+  rpc_->CheckConnections();
 }
 
 std::string NodeFrontEnds::AddressFromHere() const {
@@ -146,7 +152,8 @@ void NodeFrontEnds::StartHttp() {
       std::clamp<uint64_t>(CurrentOpenFiles().for_clients / 4, 16, 1024);
   limits.followers =
       std::clamp<uint64_t>(CurrentOpenFiles().for_clients / 4, 16, 16384);
-  auto server = std::make_unique<http::Server>(limits, credentials_.access);
+  auto server = std::make_unique<http::Server>(limits, credentials_.access,
+                                               rpc_->descriptors());
   gateway_->AddRoutes(server.get());
   server->Route("GET", "/metrics", metrics_->handler());
   const uint16_t port = identity_->HttpPort(self_.http_port);
@@ -178,7 +185,8 @@ absl::Status NodeFrontEnds::StartRedis() {
          return replication_->host()->LeaderOf(group) == self_.id;
        },
        {self_.id, &maps_, &host_->neighbors(), rpc_->transport(), &monitor_,
-        [this] { return replication_->TakeNotices(); }}});
+        [this] { return replication_->TakeNotices(); }},
+       rpc_->descriptors()});
   if (!started.ok()) return started.status();
   redis_ = *std::move(started);
   return absl::OkStatus();

@@ -43,6 +43,7 @@ class NodeFrontEnds {
   void StartHttp();
   absl::Status StartRedis();
   void TickMonitor();
+  void CheckConnections();
   std::vector<PeerConnectionStats> PeerStats() const;
   // Where a client in this process reaches this server.
   std::string AddressFromHere() const;

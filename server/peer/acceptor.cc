@@ -113,7 +113,7 @@ void Acceptor::Accept(Socket socket, int listener) {
     return HandOn(waiting->TakeStream(), listener, opening);
   }
   const size_t room =
-      HasRoomForAnybody(waiting->fd())
+      options_.descriptors->HasRoomFor(waiting->fd())
           ? options_.max_undecided
           : std::min(options_.max_undecided, kMaxUndecidedWhenFull);
   while (undecided_.size() >= room) Remove(undecided_.begin()->first);
@@ -129,6 +129,7 @@ void Acceptor::HandOn(Stream stream, int listener,
     return;
   }
   if (!IsWelcome(stream, *opening)) return;
+  const int fd = stream.fd();
   switch (opening->kind) {
     case Opening::Kind::kPeer: {
       // They are there.
@@ -140,12 +141,13 @@ void Acceptor::HandOn(Stream stream, int listener,
       return;
     }
     case Opening::Kind::kClient:
-      options_.on_client(std::move(stream));
+      options_.on_client(std::move(stream), PlaceFor(fd));
       return;
     case Opening::Kind::kOther:
     case Opening::Kind::kOtherTls:
       options_.on_other(stream.TakeSocket(), listener,
-                        opening->kind == Opening::Kind::kOtherTls);
+                        opening->kind == Opening::Kind::kOtherTls,
+                        PlaceFor(fd));
       return;
     case Opening::Kind::kTls:
     case Opening::Kind::kUndecided:
@@ -155,10 +157,6 @@ void Acceptor::HandOn(Stream stream, int listener,
 
 bool Acceptor::IsWelcome(const Stream& stream, const Opening& opening) {
   const bool is_peer = opening.kind == Opening::Kind::kPeer;
-  if (!is_peer && !HasRoomFor(stream.fd())) {
-    CountRefused();
-    return false;
-  }
   const Access& access = *options_.access;
   absl::Status welcome;
   if (opening.kind == Opening::Kind::kOtherTls) {
@@ -180,27 +178,21 @@ bool Acceptor::IsWelcome(const Stream& stream, const Opening& opening) {
   return welcome.ok();
 }
 
-bool Acceptor::HasRoomForAnybody(int fd) const {
-  return static_cast<uint64_t>(fd) < options_.open_files().for_clients;
-}
-
-bool Acceptor::HasRoomFor(int fd) const {
-  if (HasRoomForAnybody(fd)) return true;
-  const OpenFiles files = options_.open_files();
-  const uint64_t for_cluster =
-      files.for_clients + (files.limit - files.for_clients) / 8;
-  return static_cast<uint64_t>(fd) < for_cluster &&
-         options_.is_of_cluster != nullptr && options_.is_of_cluster(fd);
+SharedPool::Place Acceptor::PlaceFor(int fd) const {
+  ClientDescriptors& descriptors = *options_.descriptors;
+  const bool has_room =
+      descriptors.HasRoomFor(fd) ||
+      (descriptors.HasRoomForCluster(fd) && options_.is_of_cluster != nullptr &&
+       options_.is_of_cluster(fd));
+  return descriptors.Add(fd, SocketMember(fd, poller_), has_room);
 }
 
 void Acceptor::CountRefused() {
-  const uint64_t refused = ++refused_clients_;
-  const OpenFiles files = options_.open_files();
   refusal_log_.Log(LogLevel::kWarn, EventType::kServer,
-                   "too many clients: connection refused (", refused,
+                   "too many open files: connection refused (",
+                   ++refused_clients_,
                    " so far); raise the open file limit (ulimit -n), which is ",
-                   files.limit, " with ", files.limit - files.for_clients,
-                   " reserved for data files and other servers");
+                   CurrentOpenFiles().limit);
 }
 
 void Acceptor::Remove(uint64_t number) {

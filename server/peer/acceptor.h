@@ -7,11 +7,8 @@
 // like any others that are not a peer's.
 //
 // Clients may take only so many of the descriptors that the process may have
-// (server/os/open_files.h): the log, the store and the peers need the others.
-// Who comes to a descriptor beyond is sent away as soon as it shows that it is
-// no peer. Hosts of the cluster get a few more than others: their calls look
-// like those of clients, and may be a snapshot's or those of who wants to know
-// what is wrong.
+// (server/net/client_descriptors.h): the log, the store and the peers need the
+// others. A client beyond those is handed on with a place that is on trial.
 //
 // All in the poller's thread; Stop() after that has ended, too.
 // refused_clients() any.
@@ -36,10 +33,10 @@
 #include "kv/net/stream.h"
 #include "server/auth/access.h"
 #include "server/log/logging.h"
+#include "server/net/client_descriptors.h"
 #include "server/net/listener.h"
 #include "server/net/poller.h"
 #include "server/os/listen_address.h"
-#include "server/os/open_files.h"
 #include "server/peer/peer_frame.h"
 
 namespace kv739::server {
@@ -57,10 +54,11 @@ class Acceptor {
     // A peer that makes no sense; the connection ends after this.
     std::function<void(int fd, const absl::Status&)> on_bad_peer;
     // Of lib739kv. Nothing has been taken.
-    std::function<void(Stream)> on_client;
+    std::function<void(Stream, SharedPool::Place)> on_client;
     // Nothing has been taken. `listener` is what it came through; `tls`: it
     // begins with a handshake.
-    std::function<void(Socket, int listener, bool tls)> on_other;
+    std::function<void(Socket, int listener, bool tls, SharedPool::Place)>
+        on_other;
     // Who has not shown what he must, or no TLS where there is nothing else.
     // The connection ends after this.
     std::function<void(const std::string& from, const absl::Status& why)>
@@ -70,7 +68,8 @@ class Acceptor {
     std::function<bool(int fd)> is_of_cluster;
     absl::Duration patience = kPatience;
     size_t max_undecided = kMaxUndecided;
-    std::function<OpenFiles()> open_files = CurrentOpenFiles;
+    std::shared_ptr<ClientDescriptors> descriptors =
+        std::make_shared<ClientDescriptors>();
   };
 
   Acceptor(Poller* poller, Options options);
@@ -82,7 +81,9 @@ class Acceptor {
   void Stop();
   size_t undecided() const { return undecided_.size(); }
   // Connections that found no room.
-  uint64_t refused_clients() const { return refused_clients_.load(); }
+  uint64_t refused_clients() const {
+    return refused_clients_.load() + options_.descriptors->pool().rejected();
+  }
 
  private:
   class Waiting;
@@ -94,9 +95,7 @@ class Acceptor {
   // Whether this connection may go on.
   bool IsWelcome(const Stream& stream, const Opening& opening);
   void Remove(uint64_t number);
-  // The kernel gives the lowest number that is free.
-  bool HasRoomForAnybody(int fd) const;
-  bool HasRoomFor(int fd) const;
+  SharedPool::Place PlaceFor(int fd) const;
   void CountRefused();
 
   Poller* const poller_;

@@ -5,6 +5,14 @@
 
 namespace kv739::server {
 
+void Callers::SetConnections(
+    std::shared_ptr<GrpcConnections> connections,
+    std::shared_ptr<const ClientDescriptors> descriptors) {
+  certificates_.SetConnections(connections);
+  connections_ = std::move(connections);
+  descriptors_ = std::move(descriptors);
+}
+
 absl::StatusOr<Caller> Callers::Of(const grpc::ServerContextBase& context) {
   const auto requester = PassedOn(context);
   if (!requester) return Sender(context);
@@ -37,6 +45,20 @@ absl::StatusOr<Caller> Callers::Sender(const grpc::ServerContextBase& context) {
   }
   if (access_->tls() == nullptr) return Caller();
   return certificates_.Of(context, access_->tls().get());
+}
+
+absl::Status Callers::Claim(const grpc::ServerContextBase& context,
+                            const Caller& caller, bool is_admin_call) {
+  // Without TLS, a connection that has a place has its holder too.
+  if (connections_ == nullptr ||
+      (access_->tls() == nullptr && !descriptors_->pool().has_trials())) {
+    return absl::OkStatus();
+  }
+  // The connection of a forwarded call belongs to the server.
+  const bool forwarded = context.client_metadata().contains(kRequesterMetadata);
+  return connections_->Claim(
+      context.peer(), forwarded ? Sender(context).value_or(nullptr) : caller,
+      is_admin_call);
 }
 
 void Callers::CloseIfStale(const grpc::ServerContextBase& context,

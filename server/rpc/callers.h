@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/auth/access.h"
+#include "server/net/client_descriptors.h"
 #include "server/rpc/client_certificates.h"
 
 namespace kv739::server {
@@ -35,7 +36,9 @@ class Callers {
       : access_(std::move(access)) {}
 
   const Access& access() const { return *access_; }
-  ClientCertificates* certificates() { return &certificates_; }
+  // Without them, no connection is claimed or closed.
+  void SetConnections(std::shared_ptr<GrpcConnections> connections,
+                      std::shared_ptr<const ClientDescriptors> descriptors);
   // Null: he has not said. UNAUTHENTICATED for a certificate that makes no
   // sense, and for a token of nobody.
   absl::StatusOr<Caller> Of(const grpc::ServerContextBase& context);
@@ -43,6 +46,10 @@ class Callers {
   std::string From(const grpc::ServerContextBase& context);
   // Errors of Access::Check().
   absl::Status Check(const grpc::ServerContextBase& context, CallerMust what);
+  // SharedPool::Place::Claim() for the call's connection. `caller` is from
+  // Of().
+  absl::Status Claim(const grpc::ServerContextBase& context,
+                     const Caller& caller, bool is_admin_call = false);
   // For a stream whose `caller` is no longer accepted: closes the connection if
   // a new handshake may help.
   void CloseIfStale(const grpc::ServerContextBase& context,
@@ -60,6 +67,8 @@ class Callers {
 
   const std::shared_ptr<const Access> access_;
   ClientCertificates certificates_;
+  std::shared_ptr<GrpcConnections> connections_;
+  std::shared_ptr<const ClientDescriptors> descriptors_;
 };
 
 }  // namespace kv739::server

@@ -21,7 +21,7 @@
 #include "absl/time/time.h"
 #include "kv/net/tls.h"
 #include "server/auth/requester.h"
-#include "server/rpc/grpc_tls_connections.h"
+#include "server/rpc/grpc_connections.h"
 
 namespace kv739::server {
 
@@ -31,7 +31,7 @@ class ClientCertificates {
   static constexpr absl::Duration kCloseAfter = absl::Seconds(2);
 
   // Without them, no connection is closed.
-  void SetConnections(std::shared_ptr<GrpcTlsConnections> connections) {
+  void SetConnections(std::shared_ptr<GrpcConnections> connections) {
     connections_ = std::move(connections);
   }
 
@@ -50,7 +50,7 @@ class ClientCertificates {
   absl::StatusOr<Caller> Verify(const grpc::ServerContextBase& context,
                                 absl::string_view pem, TlsContext* tls);
 
-  std::shared_ptr<GrpcTlsConnections> connections_;
+  std::shared_ptr<GrpcConnections> connections_;
   // Verifying takes longer than most calls. By the certificate's text.
   absl::flat_hash_map<std::string, Caller> accepted_;
   // By the hash of all that was presented, whose size the caller chooses.

@@ -426,6 +426,14 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
   if (const auto& tls = loop_->dispatcher()->access().tls()) {
     call->response().set_trust(TrustHash(*tls, *loop_->handler()->map()));
   }
+  if (node_.descriptors != nullptr && call->request().load()) {
+    for (const SharedPool::Share& share :
+         node_.descriptors->pool().Largest(kReportedCallers)) {
+      v1::CallerConnections* const out = call->response().add_callers();
+      out->set_caller(share.holder);
+      out->set_connections(share.places);
+    }
+  }
   if (node_.strangers != nullptr) {
     for (const auto& [host, sentence] : node_.strangers->Recent())
       call->response().add_warnings(sentence);

@@ -45,6 +45,7 @@ class ClusterService {
     std::shared_ptr<const History> history = {};
     std::shared_ptr<Strangers> strangers = {};
     std::function<EncryptionState()> encryption = {};
+    std::shared_ptr<const ClientDescriptors> descriptors = {};
   };
 
   ClusterService(RpcLoop* loop, Node node);
@@ -56,6 +57,7 @@ class ClusterService {
  private:
   static constexpr int kArmedCalls = 8;
   static constexpr int kMaxCalls = 256;
+  static constexpr size_t kReportedCallers = 32;
 
   using MapPool = UnaryPool<v1::GetMapRequest, v1::GetMapResponse>;
   using StatusPool = UnaryPool<v1::GetStatusRequest, v1::GetStatusResponse>;

@@ -10,7 +10,7 @@
 #include "kv/net/socket.h"
 #include "proto/grpc_tls.h"
 #include "server/auth/access.h"
-#include "server/rpc/grpc_tls_connections.h"
+#include "server/rpc/grpc_connections.h"
 
 namespace kv739::server {
 
@@ -38,15 +38,15 @@ class GrpcDoor {
                            return all->TakeForgetSessions();
                          }))) {}
 
-  const std::shared_ptr<GrpcTlsConnections>& connections() const {
+  const std::shared_ptr<GrpcConnections>& connections() const {
     return connections_;
   }
 
   // `tls`: it begins with a handshake; only where there is TLS.
-  void Take(Socket socket, int listener, bool tls) {
+  void Take(Socket socket, int listener, bool tls, SharedPool::Place place) {
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters
         connection;
-    if (tls) connections_->Add(socket.fd());
+    connections_->Add(socket.fd(), std::move(place));
     connection.listener_fd = listener;
     connection.fd = socket.Release();
     (tls ? tls_ : plain_)->HandleNewConnection(&connection);
@@ -63,8 +63,8 @@ class GrpcDoor {
         Builder::ExternalConnectionType::FROM_FD, std::move(credentials));
   }
 
-  const std::shared_ptr<GrpcTlsConnections> connections_ =
-      std::make_shared<GrpcTlsConnections>();
+  const std::shared_ptr<GrpcConnections> connections_ =
+      std::make_shared<GrpcConnections>();
   const Acceptor plain_;
   const Acceptor tls_;
 };

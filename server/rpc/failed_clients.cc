@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/rpc/grpc_tls_connections.h"
+#include "server/rpc/grpc_connections.h"
 
 namespace kv739::server {
 namespace {

@@ -174,6 +174,12 @@ void AnyUnaryPool::OnArrived(AnyUnaryCall* call) {
   if (methods_->caller_must() != CallerMust::kNothing) {
     call->requester_ = {loop_->callers()->Of(call->context()).value_or(nullptr),
                         loop_->callers()->From(call->context())};
+    // These calls are served even on a rejected connection, until its trial
+    // ends, so that the operator and other servers always get in.
+    loop_->callers()
+        ->Claim(call->context(), call->requester_.caller,
+                /*is_admin_call=*/true)
+        .IgnoreError();
   }
   const absl::Status may =
       loop_->callers()->Check(call->context(), methods_->caller_must());

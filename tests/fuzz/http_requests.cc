@@ -65,12 +65,14 @@ std::string Exchange(absl::string_view bytes, Piece piece) {
       socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0,
       "no sockets");
   const http::Limits limits = SmallLimits();
+  const server::Access access;
+  const http::Pools pools(limits, &access);
   server::Poller poller;
   const auto worker = std::make_shared<InlineWorker>(&poller);
   bool closed = false;
   const auto connection = http::Connection::Make(
       Socket(ends[0]),
-      {&poller, worker, &Routes(), &limits,
+      {&poller, worker, &Routes(), &limits, &pools,
        std::make_shared<http::MemoryBudget>(limits.request_memory),
        std::make_shared<http::MemoryBudget>(limits.response_memory)});
   connection->Start([&](http::Connection*) { closed = true; });

@@ -7,6 +7,7 @@
 #include "client/command/base/option_values.h"
 #include "client/command/cluster/survey.h"
 #include "client/command/commands.h"
+#include "client/command/report/connection_table.h"
 #include "client/command/report/table.h"
 
 namespace kv739::command {
@@ -87,7 +88,12 @@ int Top(Context& context, uint64_t count) {
     return context.FailUnanswered(cluster.answers,
                                   "no group has a reachable leader");
   }
-  context.Show(LoadText(view, context.UseColor()), LoadJson(view));
+  const std::vector<CallerRow> callers = LargestCallers(cluster.answers);
+  nlohmann::ordered_json json = LoadJson(view);
+  json["callers"] = CallersJson(callers);
+  context.Show(LoadText(view, context.UseColor()) +
+                   CallersText(callers, context.UseColor()),
+               json);
   return kOk;
 }
 

@@ -12,8 +12,10 @@
 namespace kv739::server {
 
 // If the credentials are bad, the dispatcher rejects the sender's requests.
-inline void IdentifySender(RpcLoop* loop, const grpc::ServerContext& context,
-                           Sender* sender) {
+// RESOURCE_EXHAUSTED: the server has no room for the call's connection.
+inline absl::Status IdentifySender(RpcLoop* loop,
+                                   const grpc::ServerContext& context,
+                                   Sender* sender) {
   Callers* const callers = loop->callers();
   absl::Status identified;
   if (callers->access().tls() != nullptr) {
@@ -22,9 +24,10 @@ inline void IdentifySender(RpcLoop* loop, const grpc::ServerContext& context,
     sender->requester = {caller.value_or(nullptr), context.peer()};
   }
   loop->dispatcher()->Authenticate(sender);
-  if (identified.ok()) return;
+  if (identified.ok()) return callers->Claim(context, sender->requester.caller);
   sender->known = identified;
   sender->free = false;
+  return absl::OkStatus();
 }
 
 }  // namespace kv739::server

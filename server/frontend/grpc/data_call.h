@@ -36,8 +36,11 @@ class DataCall : public UnaryCall<Request, Response> {
     } else if (this->overloaded()) {
       Fail(
           kv::Failure(kv::Code::kOverloaded, "too many calls are in progress"));
+    } else if (const absl::Status room =
+                   IdentifySender(this->loop(), this->context(), &sender_);
+               !room.ok()) {
+      Fail(kv::Failure(kv::Code::kOverloaded, std::string(room.message())));
     } else {
-      IdentifySender(this->loop(), this->context(), &sender_);
       return true;
     }
     return false;

@@ -43,6 +43,7 @@ void OperationStream::OnAccepted(bool ok) {
   absl::StatusOr<Caller> caller = loop_->callers()->Of(*context_);
   refusal_ = caller.ok() ? loop_->callers()->access().CheckKnown(*caller)
                          : caller.status();
+  if (refusal_.ok()) refusal_ = loop_->callers()->Claim(*context_, *caller);
   if (refusal_.ok()) refusal_ = loop_->CheckCluster(&*context_);
   if (refusal_.ok()) {
     sender_.requester = {*std::move(caller), loop_->callers()->From(*context_)};

@@ -139,28 +139,46 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
       return kv::Failure(kv::Code::kUnsupported,
                          "this server does not serve watches");
     }
-    const size_t limit = owner_->limits_.max_streams;
-    if (owner_->streams_.size() > limit + kArmedWatchStreams) {
-      return kv::Failure(
-          kv::Code::kOverloaded,
-          absl::StrCat("this server already has ", limit,
-                       " watch streams, which is the limit; use another "
-                       "server, or watch a prefix instead of many keys"));
-    }
     if (const absl::Status own = loop_->CheckCluster(&*context_); !own.ok()) {
       return kv::Failure(kv::Code::kUnavailable, std::string(own.message()));
     }
     Sender sender{FrontEnd::kGrpc};
-    IdentifySender(loop_, *context_, &sender);
+    absl::Status room = IdentifySender(loop_, *context_, &sender);
     // OpenWatch() would take a caller with a bad token for an anonymous one.
     const kv::Request first{{kv::Action::kWatch, options.prefix}};
     if (auto rejection = loop_->dispatcher()->Authorize(sender, first))
       return rejection;
+    if (room.ok()) room = TakePlace(sender.requester.caller);
+    if (!room.ok()) {
+      return kv::Failure(kv::Code::kOverloaded, std::string(room.message()));
+    }
     auto watch =
         OpenWatch(loop_->dispatcher(), std::move(sender), std::move(options));
     if (!watch.ok()) return Invalid(watch.status());
     watch_ = *std::move(watch);
     return std::nullopt;
+  }
+  absl::Status TakePlace(const Caller& caller) {
+    event_nanos_ = loop_->now_nanos();
+    const std::string peer = CanonicalPeer(context_->peer());
+    SharedPool& pool = *owner_->pool_;
+    place_ = pool.Add(
+        {.address = peer.substr(0, peer.rfind(':')),
+         .idle =
+             [this] {
+               return std::pair(
+                   SharedPool::Activity::kIdle,
+                   absl::Nanoseconds(loop_->now_nanos() - event_nanos_));
+             },
+         .close =
+             [this] {
+               End(kv::Failure(
+                   kv::Code::kOverloaded,
+                   "this server is at its limit of watch streams, and this "
+                   "caller has the most; close unused ones"));
+             }},
+        pool.has_room());
+    return place_.Claim(caller);
   }
   static kv::Result Invalid(const absl::Status& why) {
     return kv::Failure(kv::Code::kInvalidArgument, std::string(why.message()));
@@ -182,6 +200,7 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
     if (!pass) return;
     if (!std::exchange(responded_, true)) Count(kv::Code::kOk);
     responded_nanos_ = loop_->now_nanos();
+    if (!batch->events.empty()) event_nanos_ = responded_nanos_;
     v1::WatchResponse response;
     for (kv::WatchEvent& event : batch->events) {
       EncodeEvent(&event, response.add_events());
@@ -227,6 +246,7 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
     loop_->shared()->counts->Add(FrontEnd::kGrpc, code);
   }
   void CloseWatch() {
+    place_ = {};
     if (watch_ != nullptr) std::exchange(watch_, nullptr)->Close();
   }
   void Remove() {
@@ -250,6 +270,8 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
 
   std::shared_ptr<kv::Watch> watch_;   // null once the stream ends
   std::optional<kv::Result> failure_;  // why it ends
+  SharedPool::Place place_;            // while it has a watch
+  uint64_t event_nanos_ = 0;           // of the last event, or the start
   uint64_t responded_nanos_ = 0;
   uint64_t charged_ = 0;  // for the response that is being written
   bool deferred_ = false;
@@ -260,6 +282,18 @@ class WatchStreams::Stream : public std::enable_shared_from_this<Stream> {
   bool finished_ = false;
   bool done_ = false;
 };
+
+WatchStreams::WatchStreams(RpcLoop* loop, UnaryMethods* service,
+                           const WatchLimits& limits)
+    : loop_(loop),
+      service_(service),
+      limits_(limits),
+      pool_(std::make_shared<SharedPool>(SharedPool::Options{
+          .access = &loop->callers()->access(),
+          .members = "watch streams",
+          .remedy =
+              "use another server, or watch a prefix instead of many keys",
+          .capacity = limits.max_streams})) {}
 
 void WatchStreams::Start() {
   for (size_t n = 0; n < kArmedWatchStreams; ++n) Arm();

@@ -14,6 +14,7 @@
 #include <string>
 
 #include "absl/container/flat_hash_set.h"
+#include "server/net/shared_pool.h"
 #include "server/request/result_queue.h"
 #include "server/rpc/rpc_loop.h"
 #include "server/rpc/unary_call.h"
@@ -21,7 +22,7 @@
 namespace kv739::server {
 
 struct WatchLimits {
-  size_t max_streams = 16384;  // more are rejected as overloaded
+  size_t max_streams = 16384;  // shared as SharedPool describes
   // A stream without events gets a response this often, so that its cursor
   // stays young, unless its request has `progress_ms`. One whose response is
   // not read for this long is stalled.
@@ -32,8 +33,7 @@ struct WatchLimits {
 
 class WatchStreams {
  public:
-  WatchStreams(RpcLoop* loop, UnaryMethods* service, const WatchLimits& limits)
-      : loop_(loop), service_(service), limits_(limits) {}
+  WatchStreams(RpcLoop* loop, UnaryMethods* service, const WatchLimits& limits);
 
   void Start();
   void Tick();
@@ -50,6 +50,7 @@ class WatchStreams {
   RpcLoop* const loop_;
   UnaryMethods* const service_;
   const WatchLimits limits_;
+  const std::shared_ptr<SharedPool> pool_;
   // Including those that wait for a client.
   absl::flat_hash_set<std::shared_ptr<Stream>> streams_;
   std::deque<std::weak_ptr<Stream>> deferred_;  // until the budget has room

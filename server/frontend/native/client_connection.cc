@@ -26,12 +26,14 @@ constexpr size_t kMaxKeptBytes = 256 << 10;
 
 ClientConnection::ClientConnection(Owner* owner, Stream stream,
                                    std::shared_ptr<RpcShared> shared,
-                                   const StreamLimits& limits)
+                                   const StreamLimits& limits,
+                                   SharedPool::Place place)
     : owner_(owner),
       shared_(std::move(shared)),
       limits_(limits),
       sender_{FrontEnd::kNative,
               {stream.principal(), PeerAddress(stream.fd())}},
+      place_(std::move(place)),
       stream_(std::make_shared<Stream>(std::move(stream))),
       writer_(kMaxKeptBytes),
       results_(limits, shared_->counts.get(), FrontEnd::kNative) {}
@@ -83,6 +85,7 @@ void ClientConnection::EndIfDone() {
 void ClientConnection::End(const absl::Status& why) {
   if (ended_) return;
   ended_ = true;
+  place_ = {};
   const std::shared_ptr<ClientConnection> self = shared_from_this();
   {
     const std::lock_guard lock(mutex_);
@@ -198,6 +201,9 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
                        "lib739kv and the kv739 command to ",
                        kv::kOldestRelease, " or later"));
     }
+    // A client takes a refusal to be about its credentials, and does not retry.
+    // So one that finds no room is greeted, and its requests get the reason.
+    room_ = place_.Claim(sender_.requester.caller);
     greeted_ = true;
     parser_.set_max_payload(kMaxFramePayload);
     Say(FrameType::kHello, owner_->Hello(hello));
@@ -240,7 +246,7 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
   // The client retries on a new connection, with its current certificate.
   const bool stale = !sender_.known.ok() &&
                      dispatcher->access().IsStale(sender_.requester.caller);
-  if (stale) {
+  if (stale || !room_.ok()) {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
@@ -259,7 +265,10 @@ absl::Status ClientConnection::OnOperations(const Frame& frame) {
     if (attempt.timeout_ms != 0 && !KV739_PLANTED(A3_native_timeout_dropped)) {
       operation.deadline_nanos = now + uint64_t{attempt.timeout_ms} * 1'000'000;
     }
-    if (stale || stopping) {
+    if (!room_.ok()) {
+      intake.Refuse(operation.Rejection(kv::Code::kOverloaded,
+                                        std::string(room_.message())));
+    } else if (stale || stopping) {
       intake.Refuse(operation.Rejection(
           kv::Code::kUnavailable,
           std::string(stale ? sender_.known.message() : "server is stopping")));

@@ -26,6 +26,7 @@
 #include "kv739/v1/kv.pb.h"
 #include "server/base/operation.h"
 #include "server/net/poller.h"
+#include "server/net/shared_pool.h"
 #include "server/request/dispatcher.h"
 #include "server/request/result_queue.h"
 #include "server/rpc/rpc_loop.h"
@@ -61,7 +62,7 @@ class ClientConnection final
   // The stream is connected and does not block; nothing was read from it.
   ClientConnection(Owner* owner, Stream stream,
                    std::shared_ptr<RpcShared> shared,
-                   const StreamLimits& limits);
+                   const StreamLimits& limits, SharedPool::Place place = {});
   ~ClientConnection() override;
   ClientConnection(const ClientConnection&) = delete;
   ClientConnection& operator=(const ClientConnection&) = delete;
@@ -106,6 +107,8 @@ class ClientConnection final
   const StreamLimits limits_;
   // Poller's thread.
   Sender sender_;
+  SharedPool::Place place_;
+  absl::Status room_;  // why the server has none for this connection
   FrameParser parser_{kMaxFirstPayload};
   size_t magic_left_ = kClientMagic.size();
   uint64_t maps_asked_ = 0;  // in the frames that are being taken

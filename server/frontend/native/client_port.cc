@@ -19,11 +19,12 @@ ClientPort::ClientPort(std::shared_ptr<RpcShared> shared, Clock* clock,
 
 ClientPort::~ClientPort() { Stop(); }
 
-void ClientPort::Accept(Stream stream) {
-  poller_.Post([this, stream = std::move(stream)]() mutable {
+void ClientPort::Accept(Stream stream, SharedPool::Place place) {
+  poller_.Post([this, stream = std::move(stream),
+                place = std::move(place)]() mutable {
     if (stopping_) return;
     auto connection = std::make_shared<ClientConnection>(
-        this, std::move(stream), shared_, options_.limits);
+        this, std::move(stream), shared_, options_.limits, std::move(place));
     connections_.insert(connection);
     connection->Start();
   });

@@ -35,7 +35,7 @@ class ClientPort final : public ClientConnection::Owner {
   ~ClientPort() override;
 
   // Nothing was read from it. Greeted at once; operations wait for Start().
-  void Accept(Stream stream);
+  void Accept(Stream stream, SharedPool::Place place);
   void Start(RequestHandler* handler);
   // Connections end when what is under way on them is answered.
   void BeginStop();

@@ -70,7 +70,8 @@ bool Connection::IsAuthenticated() const {
 
 // ---- opening ----
 
-void Connection::Start() {
+void Connection::Start(Places places) {
+  places_ = std::move(places);
   events_ = EPOLLIN;
   watch_ = shared_->poller->Watch(stream_.fd(), events_, shared_from_this());
   if (access().tls() == nullptr) Open();
@@ -112,6 +113,18 @@ void Connection::Open() {
   session_ =
       std::make_shared<Session>(shared_->services, std::move(client), this);
   state_ = State::kOpen;
+  // Otherwise the first command may be AUTH.
+  if (access().tls() == nullptr || stream_.principal() != nullptr)
+    ClaimPlaces();
+}
+
+void Connection::ClaimPlaces() {
+  for (server::SharedPool::Place& place : places_) {
+    if (place.Claim(session_->client().identity->sender.requester.caller).ok())
+      continue;
+    shared_->owner->OnRejected();
+    return Refuse(kTooManyClients);
+  }
 }
 
 // ---- receiving ----
@@ -203,6 +216,7 @@ void Connection::Advance() {
   if (state_ != State::kOpen || session_ == nullptr) return;
   Parse();
   session_->Advance();
+  if (has_read_ && !input_ended_) ClaimPlaces();
   if (sent_away_ && session_->IsSettling()) sent_away_ = false;
   if (sent_away_ &&
       (session_->client().blocked || (input_.empty() && session_->idle()))) {
@@ -444,6 +458,7 @@ void Connection::Close() {
     const linger reset = {.l_onoff = 1, .l_linger = 0};
     setsockopt(stream_.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
   }
+  places_ = {};
   stream_.Close();
   CountRequestBytes();
   DiscardOutput();

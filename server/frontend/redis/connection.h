@@ -9,6 +9,7 @@
 #ifndef KV739_SERVER_FRONTEND_REDIS_CONNECTION_H_
 #define KV739_SERVER_FRONTEND_REDIS_CONNECTION_H_
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -23,6 +24,7 @@
 #include "server/frontend/redis/byte_queue.h"
 #include "server/frontend/redis/session.h"
 #include "server/net/poller.h"
+#include "server/net/shared_pool.h"
 #include "server/redis/protocol/parser.h"
 
 namespace kv739::redis {
@@ -48,11 +50,17 @@ class Connection final : public server::Poller::Watcher,
                          public Session::Output,
                          public std::enable_shared_from_this<Connection> {
  public:
+  // Client libraries compare the whole text.
+  static constexpr char kTooManyClients[] = "ERR max number of clients reached";
+  // Among the Redis connections, and among all clients' descriptors.
+  using Places = std::array<server::SharedPool::Place, 2>;
+
   class Owner {
    public:
     virtual ~Owner() = default;
     // Asks for Advance() and then Send() at the end of the turn.
     virtual void Schedule(std::shared_ptr<Connection> connection) = 0;
+    virtual void OnRejected() = 0;  // for lack of a place
     virtual void OnClosed(uint64_t id) = 0;
   };
 
@@ -81,7 +89,7 @@ class Connection final : public server::Poller::Watcher,
 
   Connection(Shared* shared, uint64_t id, Socket socket, bool asks_sentinel);
 
-  void Start();
+  void Start(Places places);
   // Parses what has arrived, and starts the commands.
   void Advance();
   // Sends the replies, and closes the connection if it has finished.
@@ -122,6 +130,7 @@ class Connection final : public server::Poller::Watcher,
 
   void Greet();
   void Open();
+  void ClaimPlaces();
 
   void Read();
   void OnGone(int error);
@@ -146,6 +155,7 @@ class Connection final : public server::Poller::Watcher,
   const bool asks_sentinel_;
   const std::string address_;
   Stream stream_;
+  Places places_;
   State state_ = State::kNew;
   server::Poller::WatchId watch_ = 0;
   uint32_t events_ = 0;

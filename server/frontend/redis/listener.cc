@@ -19,14 +19,11 @@
 #include "server/log/logging.h"
 #include "server/net/listener.h"
 #include "server/net/tcp_options.h"
-#include "server/os/open_files.h"
+#include "server/redis/protocol/reply.h"
 #include "server/redis/service.h"
 
 namespace kv739::redis {
 namespace {
-
-constexpr absl::string_view kTooManyClients =
-    "-ERR max number of clients reached\r\n";
 
 // A client may leave its replies unread for as long as it writes a pipeline, so
 // only a host that does not answer at all loses its connection.
@@ -60,11 +57,12 @@ class PollingListener final : public Listener, public Connection::Owner {
   void Schedule(std::shared_ptr<Connection> connection) override {
     scheduled_.push_back(std::move(connection));
   }
+  void OnRejected() override { ++counts_->refused_connections; }
   void OnClosed(uint64_t id) override;
 
  private:
   void Accept(Socket socket, size_t index);
-  bool MakeRoomFor(int fd);
+  Connection::Places PlacesFor(int fd, uint64_t id);
   void Refuse(const Socket& socket);
   void EndTurn();
   void WakeAll(absl::flat_hash_set<uint64_t>* ids);
@@ -78,6 +76,8 @@ class PollingListener final : public Listener, public Connection::Owner {
   const std::shared_ptr<server::BatchInbox> inbox_;
   const absl::Duration stop_time_;
   const size_t first_sentinel_;  // of the listening sockets
+  const std::shared_ptr<server::ClientDescriptors> descriptors_;
+  const std::shared_ptr<server::SharedPool> places_;
   const std::shared_ptr<server::Poller> poller_ =
       std::make_shared<server::Poller>();
   DispatcherBackend backend_;
@@ -104,6 +104,12 @@ PollingListener::PollingListener(const server::Dispatcher* dispatcher,
       inbox_(options.batches),
       stop_time_(options.stop_time),
       first_sentinel_(sockets.size() - options.sentinel_sockets),
+      descriptors_(options.descriptors),
+      places_(std::make_shared<server::SharedPool>(server::SharedPool::Options{
+          .access = &dispatcher->access(),
+          .members = "Redis clients",
+          .remedy = "raise redis.max_connections or the open file limit",
+          .capacity = options.max_connections})),
       backend_(dispatcher, poller_, options.engine.read_memory),
       pool_(MakeScriptPool(options.scripts)),
       readers_(MakeScriptPool(options.scripts)),
@@ -175,42 +181,40 @@ void PollingListener::BeginStop() {
 }
 
 void PollingListener::Accept(Socket socket, size_t index) {
-  if (!MakeRoomFor(socket.fd())) return Refuse(socket);
-  SetClientOptions(socket.fd());
+  const int fd = socket.fd();
+  SetClientOptions(fd);
   const auto connection = std::make_shared<Connection>(
       &shared_, ++last_id_, std::move(socket), index >= first_sentinel_);
   connections_.emplace(last_id_, connection);
   counts_->connections = connections_.size();
-  connection->Start();
+  connection->Start(PlacesFor(fd, last_id_));
   ScheduleTimeCheck();
 }
 
-bool PollingListener::MakeRoomFor(int fd) {
-  if (static_cast<uint64_t>(fd) >= server::CurrentOpenFiles().for_clients) {
-    return false;
-  }
-  if (connections_.size() < services_.max_connections) return true;
-  if (backend_.dispatcher().access().IsFree(nullptr)) return false;
-  // Callers without credentials must not keep out those that have some.
-  const auto stranger = std::find_if(
-      connections_.begin(), connections_.end(),
-      [](const auto& entry) { return !entry.second->IsAuthenticated(); });
-  if (stranger == connections_.end()) return false;
-  stranger->second->Close();
-  return true;
+Connection::Places PollingListener::PlacesFor(int fd, uint64_t id) {
+  server::SharedPool::Member member = server::SocketMember(fd, poller_.get());
+  // The session must know that this side has ended the connection.
+  member.close = [this, poller = poller_, id] {
+    poller->Post([this, id] {
+      const auto found = connections_.find(id);
+      if (found != connections_.end()) found->second->Close();
+    });
+  };
+  return {places_->Add(member, places_->has_room()),
+          descriptors_->Add(fd, member, descriptors_->HasRoomFor(fd))};
 }
 
 void PollingListener::Refuse(const Socket& socket) {
   // Unread input would turn the end into a reset.
   (void)!recv(socket.fd(), buffer_.data(), buffer_.size(), MSG_DONTWAIT);
-  (void)!send(socket.fd(), kTooManyClients.data(), kTooManyClients.size(),
+  const std::string error = EncodeError(Connection::kTooManyClients);
+  (void)!send(socket.fd(), error.data(), error.size(),
               MSG_NOSIGNAL | MSG_DONTWAIT);
-  ++counts_->refused_connections;
+  OnRejected();
   static server::LogLimit limit(10);
   limit.Log(server::LogLevel::kWarn, server::EventType::kServer,
-            "too many Redis clients: connection refused, with ",
-            connections_.size(),
-            " open; raise redis.max_connections or the open file limit");
+            "too many open files: Redis connection refused; raise the open "
+            "file limit (ulimit -n)");
 }
 
 void PollingListener::OnClosed(uint64_t id) {

@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "kv/net/socket.h"
 #include "server/frontend/redis/connection.h"
+#include "server/net/client_descriptors.h"
 #include "server/redis/failover/failover.h"
 #include "server/redis/script/script_pool.h"
 #include "server/redis/workspace/backend.h"
@@ -26,6 +27,8 @@ struct ListenerOptions {
   ScriptLimits scripts;
   bool allow_flush = false;
   uint32_t max_connections = 10'000;
+  std::shared_ptr<server::ClientDescriptors> descriptors =
+      std::make_shared<server::ClientDescriptors>();
   absl::Duration stop_time = absl::Seconds(10);
   uint16_t port = 0;            // for INFO
   size_t sentinel_sockets = 0;  // the last ones

@@ -105,6 +105,7 @@ ListenerOptions ListenerOptionsOf(const FrontEndParts& parts, uint16_t port) {
   options.max_connections = static_cast<uint32_t>(
       std::min<uint64_t>(settings.redis_max_connections,
                          server::CurrentOpenFiles().for_clients / 2));
+  options.descriptors = parts.descriptors;
   // Leadership moves only afterwards, and a client may never read its replies.
   options.stop_time = absl::Milliseconds(settings.stop_timeout_ms) / 5;
   options.port = port;

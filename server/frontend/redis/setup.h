@@ -12,6 +12,7 @@
 #include "kv/cluster/cluster_file.h"
 #include "server/base/replica_values.h"
 #include "server/config/settings.h"
+#include "server/net/client_descriptors.h"
 #include "server/redis/failover/failover.h"
 #include "server/request/batch_inbox.h"
 #include "server/request/dispatcher.h"
@@ -32,6 +33,7 @@ struct FrontEndParts {
   server::ReplicaReader read_replica;
   std::function<bool(raft::GroupId)> leads;
   Failover::Parts failover;
+  std::shared_ptr<server::ClientDescriptors> descriptors;
 };
 
 class Listener;

@@ -46,7 +46,7 @@ kv739_add_test(data_model_host_test server_host_tests ARGS data_model_host_test.
 # gRPC services and the connections between nodes.
 kv739_tests(server_peer_tests
   TESTS peer/peer_frame_test.cc peer/tcp_transport_test.cc peer/peer_connection_test.cc
-    peer/poller_timer_test.cc host/client_sockets_test.cc
+    peer/poller_timer_test.cc host/client_sockets_test.cc net/shared_pool_test.cc
   SUPPORT http/http_server_test.cc
   COVERS server/net/ server/peer/ server/http/ server/frontend/native/
   LIBS kv739_server kv739_http kv739_test_certificates ZLIB::ZLIB LABELS unit rpc threads)

@@ -34,9 +34,10 @@ class AcceptorTest : public ::testing::Test {
     Acceptor::Options options;
     options.patience = patience;
     options.max_undecided = max_undecided;
-    options.open_files = [this] {
-      return OpenFiles{1'000'000, for_clients_.load()};
-    };
+    options.descriptors =
+        std::make_shared<ClientDescriptors>(options.access, [this] {
+          return OpenFiles{1'000'000, for_clients_.load()};
+        });
     options.is_of_cluster = [this](int) { return of_cluster_.load(); };
     options.on_peer = [this](Stream, const PeerIdentity& identity) {
       Add(absl::StrCat("peer ", identity.from.value()));
@@ -45,7 +46,9 @@ class AcceptorTest : public ::testing::Test {
     options.on_stranger = [this](const std::string&, const absl::Status&) {
       Add("stranger");
     };
-    options.on_other = [this](Socket socket, int, bool) {
+    options.on_other = [this](Socket socket, int, bool,
+                              SharedPool::Place place) {
+      if (!place.Claim(nullptr).ok()) return;
       char bytes[64];
       const ssize_t n = recv(socket.fd(), bytes, sizeof bytes, 0);
       Add(absl::StrCat("other ",
@@ -155,7 +158,6 @@ TEST_F(AcceptorTest, ClientsLeaveRoomForPeersAndFiles) {
     client.Say("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
     EXPECT_TRUE(client.Ended());
   }
-  EXPECT_EQ(acceptor_->refused_clients(), 50u);
   // Those who say nothing may be peers, but not many.
   std::vector<std::unique_ptr<RawPeer>> silent;
   for (size_t i = 0; i < Acceptor::kMaxUndecidedWhenFull + 5; ++i) {
@@ -164,6 +166,7 @@ TEST_F(AcceptorTest, ClientsLeaveRoomForPeersAndFiles) {
   for (size_t i = 0; i < 5; ++i) EXPECT_TRUE(silent[i]->Ended());
   silent[5]->Say(Opening(7));
   EXPECT_EQ(Await(1)[0], "peer 7");
+  EXPECT_EQ(acceptor_->refused_clients(), 50u);
   // Who is of the cluster still gets through.
   of_cluster_ = true;
   silent[6]->Say("GET");

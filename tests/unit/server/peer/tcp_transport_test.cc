@@ -44,7 +44,7 @@ class Node : public PeerHandler {
       transport_->Accept(std::move(stream), identity);
     };
     doors.on_bad_peer = [](int, const absl::Status&) {};
-    doors.on_other = [](Socket, int, bool) {};
+    doors.on_other = [](Socket, int, bool, SharedPool::Place) {};
     acceptor_ = std::make_unique<Acceptor>(&poller_, std::move(doors));
     poller_.SetTurnEnd([this] { transport_->EndTurn(); });
     acceptor_->Start(std::move(listening->sockets));

@@ -1,4 +1,8 @@
 // The Watch call, with the test in the place of the groups.
+#include <arpa/inet.h>
+#include <grpcpp/create_channel_posix.h>
+#include <sys/socket.h>
+
 #include <condition_variable>
 #include <deque>
 #include <memory>
@@ -192,6 +196,29 @@ TEST_F(WatchStreamTest, StreamsAreLimitedAndCancellingFreesOne) {
     const WatchOfKey next(channel_);
     accepted = requests_.Take(absl::Milliseconds(200)) != nullptr;
   }
+}
+
+TEST_F(WatchStreamTest, AnotherAddressTakesAStreamFromTheLargestHolder) {
+  StartWith({.max_streams = 1});
+  const auto first = Started();
+
+  Socket other(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  sockaddr_in address = {};
+  address.sin_family = AF_INET;
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1);
+  const auto* const any = reinterpret_cast<const sockaddr*>(&address);
+  ASSERT_EQ(bind(other.fd(), any, sizeof address), 0);
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  address.sin_port = htons(static_cast<uint16_t>(server_->port()));
+  ASSERT_EQ(connect(other.fd(), any, sizeof address), 0);
+  const std::shared_ptr<ForwardedCaller> poll = requests_.Take();
+  WatchOfKey second(grpc::CreateInsecureChannelFromFd("a", other.Release()));
+  Answer(FeedResult());
+  EXPECT_TRUE(second.Read());
+
+  EXPECT_THAT(first->Finish().error_message(),
+              ::testing::HasSubstr("this caller has the most"));
+  EXPECT_EQ(first->TrailerCode(), v1::OVERLOADED);
 }
 
 TEST_F(WatchStreamTest, AClientThatDoesNotReadStopsTheFetching) {
