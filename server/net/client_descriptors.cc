@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "kv/net/socket.h"
+#include "raft/planted.h"
 #include "server/os/local_address.h"
 
 namespace kv739::server {
@@ -72,6 +73,8 @@ bool ClientDescriptors::HasRoomForCluster(int fd) const {
 // bound must stay free for each of those. There are few, because the next
 // newcomer gets such a free number.
 bool ClientDescriptors::FitsBelow(int fd, uint64_t bound) const {
+  if (KV739_PLANTED(O9_freed_descriptor_is_given_away))
+    return std::cmp_less(fd, bound);
   int last = fd;
   for (size_t owed = pool_->overflowing();
        owed > 0 && last >= 0 && std::cmp_less(last, bound); --owed) {

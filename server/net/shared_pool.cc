@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "raft/planted.h"
 
 namespace kv739::server {
 namespace {
@@ -77,7 +78,8 @@ absl::Status SharedPool::Claim(uint64_t id, const Caller& caller,
     if (caller == nullptr && is_admin_call) holder += " (admin calls)";
     const size_t own = PlacesOf(holder);
     const std::set<uint64_t>* const largest = LargestHolding();
-    if (largest == nullptr || largest->size() <= 2 * own) {
+    if (largest == nullptr || largest->size() <= 2 * own ||
+        KV739_PLANTED(O9_full_pool_rejects_everybody)) {
       entry.state = State::kRejected;
       return absl::ResourceExhaustedError(
           absl::StrCat("this server is at its limit of ", options_.members,
