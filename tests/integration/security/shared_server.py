@@ -190,7 +190,8 @@ class Connections(Case):
             self.assert_closed(connection)
         self.assertTrue(lost.wait(TIMEOUT_S))
         wait_for("the last connection to end", lambda: "old" not in self.callers())
-        staying.sendall(b"GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        staying.sendall(b"GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n"
+                        b"Authorization: Bearer %b\r\n\r\n" % kept.encode())
         self.assertIn(b" 404 ", staying.recv(4096))
 
 
