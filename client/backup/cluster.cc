@@ -51,6 +51,15 @@ absl::StatusOr<kv::ClusterTraits> TraitsOf(
   return answer->traits;
 }
 
+absl::StatusOr<kv::BackupAnswer> AskForNamespaces(
+    absl::FunctionRef<
+        absl::StatusOr<kv::BackupAnswer>(const kv::BackupRequest&)>
+        ask) {
+  absl::StatusOr<kv::BackupAnswer> answer = ask(kv::ListNamespaces());
+  if (!absl::IsInvalidArgument(answer.status())) return answer;
+  return ask(kv::ListOldNamespaces());
+}
+
 absl::Status Stopped() { return absl::CancelledError("interrupted"); }
 
 absl::Status Annotate(absl::string_view context, const absl::Status& status) {

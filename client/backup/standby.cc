@@ -337,7 +337,9 @@ class StandbyRun {
       if (!absl::IsDataLoss(chain.status())) return chain.status();
     }
     culprit_ = kv::kDelayOfGroups;
-    const auto listed = cluster_.Ask(kMetadataGroup, kv::ListNamespaces());
+    const auto listed = AskForNamespaces([this](const kv::BackupRequest& list) {
+      return cluster_.Ask(kMetadataGroup, list);
+    });
     if (!listed.ok()) return listed.status();
     const auto traits = TraitsOf(cluster_.Ask(kMetadataGroup, kv::AskTraits()));
     if (!traits.ok()) return traits.status();

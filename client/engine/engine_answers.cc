@@ -133,6 +133,10 @@ void Engine::OnAnswer(NodeIndex node, kv::Result&& answer) {
   const bool newest = operation->attempts.back() == answer.tag;
   // After UNKNOWN this attempt may still take effect.
   DropAttempt(answer.tag, answer.code != kv::Code::kUnknown);
+  if (KV739_PLANTED(V7_rejected_retry_ends_the_doubt) &&
+      answer.subcode == kv::Subcode::kOverLimit) {
+    operation->doubt = 0;
+  }
   if (answer.settled && answer.code == kv::Code::kWrongGroup &&
       identity.session != 0) {
     KV739_PROBE(client_write_follows_its_slot);

@@ -131,6 +131,7 @@ std::vector<kv::Request> RangeMerge::BeginCountRound(
 }
 
 void RangeMerge::Add(kv::ScanPage page) {
+  page_.seeks += page.seeks;
   if (const auto sum = continued_.extract(page.group); sum && page.count) {
     *page.count += *sum.mapped().count;
     page.method = sum.mapped().method;

@@ -57,11 +57,12 @@ void SetOptions(int fd) {
   Set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
-std::string Opening(const std::string& token,
+std::string Opening(const std::string& token, bool uncounted,
                     std::optional<raft::GroupId> group) {
   v1::ClientHello hello;
   if (group) hello.add_groups(group->value());
   if (!token.empty()) hello.set_token(token);
+  hello.set_uncounted(uncounted);
   hello.set_feature_level(kv::kFeatureLevel);
   hello.set_program(absl::StrCat("lib739kv ", kVersion));
   const std::string payload = hello.SerializeAsString();
@@ -434,8 +435,9 @@ void ServerLink::Greet(Connection* connection) {
   }
   connection->group = owner_->FirstGroup(node_);
   // Nobody else may read the token.
-  std::string opening = Opening(
-      connection->stream.has_tls() ? security_->token : "", connection->group);
+  std::string opening =
+      Opening(connection->stream.has_tls() ? security_->token : "",
+              security_->uncounted, connection->group);
   const iovec bytes = {opening.data(), opening.size()};
   if (connection->stream.Write({&bytes, 1}) !=
       static_cast<ssize_t>(opening.size())) {

@@ -38,7 +38,8 @@ class ServerLink final : public Link, private SocketLoop::Watcher {
     std::shared_ptr<TlsContext> tls;  // null: no TLS
     // Servers without it will do, too.
     bool prefer = false;
-    std::string token;  // "": none
+    std::string token;       // "": none
+    bool uncounted = false;  // see kv739.v1.ClientHello
   };
 
   // All outlive it.

@@ -38,6 +38,8 @@ kv::Namespaces NamespacesOf(const v1::GetMapResponse& message) {
     added.max_bytes = one.max_bytes();
     added.ttl_ms = one.ttl_ms();
     added.max_ttl_ms = one.max_ttl_ms();
+    added.max_per_second = {one.max_keys_per_second(),
+                            one.max_bytes_per_second()};
   }
   return all;
 }

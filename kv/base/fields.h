@@ -32,6 +32,10 @@ concept HasFields = requires(T& value) {
   T::Fields(value);
 };
 
+// A field that encodes itself, with Write(writer) and Read(reader).
+template <typename T>
+concept HasOwnEncoding = T::kHasOwnEncoding;
+
 struct FieldWriter {
   std::string* out;
 
@@ -80,6 +84,10 @@ struct FieldWriter {
   void operator()(const T& value) const {
     std::apply([&](const auto&... field) { ((*this)(field), ...); },
                T::Fields(value));
+  }
+  template <HasOwnEncoding T>
+  void operator()(const T& value) const {
+    value.Write(*this);
   }
 };
 
@@ -139,8 +147,12 @@ struct FieldReader {
   }
   template <HasFields T>
   bool operator()(T& value) const {
-    return std::apply([&](auto&... field) { return ((*this)(field) && ...); },
+    return std::apply([&](auto&&... field) { return ((*this)(field) && ...); },
                       T::Fields(value));
+  }
+  template <HasOwnEncoding T>
+  bool operator()(T& value) const {
+    return value.Read(*this);
   }
 };
 

@@ -1,8 +1,9 @@
-// A namespace is a named key prefix with quotas, times to live and an optional
-// index. The cluster map lists them.
+// A namespace is a named key prefix with quotas, rate limits, times to live and
+// an optional index. The cluster map lists them.
 #ifndef KV739_KV_CLUSTER_NAMESPACES_H_
 #define KV739_KV_CLUSTER_NAMESPACES_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -35,6 +36,29 @@ struct Usage {
   static auto Fields(auto& self) { return std::tie(self.keys, self.bytes); }
 };
 
+// Stores `sorted` as 0 or 1. From feature level 15 on, 2 is added if the rate
+// limits follow. So a namespace without them has the bytes that 0.6.0 reads.
+template <typename Settings>
+struct SortedAndLimits {
+  static constexpr bool kHasOwnEncoding = true;
+  static constexpr uint8_t kSorted = 1;
+  static constexpr uint8_t kLimited = 2;
+  Settings& of;
+
+  void Write(const auto& write) const {
+    write(static_cast<uint8_t>((of.sorted ? kSorted : 0) |
+                               (of.HasLimit() ? kLimited : 0)));
+    if (of.HasLimit()) write(of.max_per_second);
+  }
+  bool Read(const auto& read) const {
+    uint8_t flags = 0;
+    if (!read(flags) || flags > (kSorted | kLimited)) return false;
+    of.sorted = (flags & kSorted) != 0;
+    return (flags & kLimited) == 0 ||
+           (read(of.max_per_second) && of.HasLimit());
+  }
+};
+
 // What an operator chooses. For each number, 0 means none.
 struct NamespaceSettings {
   std::string name;
@@ -44,7 +68,9 @@ struct NamespaceSettings {
   uint64_t max_bytes = 0;
   Millis ttl_ms = 0;  // for writes that name none; 0: max_ttl_ms
   Millis max_ttl_ms = 0;
+  Usage max_per_second = {};  // the rate limits, at each server
 
+  bool HasLimit() const { return max_per_second != Usage(); }
   bool HasQuota() const { return max_keys != 0 || max_bytes != 0; }
   bool IsFull(const Usage& usage) const {
     return (max_keys != 0 && usage.keys >= max_keys) ||
@@ -52,9 +78,12 @@ struct NamespaceSettings {
   }
   Millis DefaultTtl() const { return ttl_ms != 0 ? ttl_ms : max_ttl_ms; }
   bool operator==(const NamespaceSettings&) const = default;
-  static auto Fields(auto& self) {
-    return std::tie(self.name, self.prefix, self.sorted, self.max_keys,
-                    self.max_bytes, self.ttl_ms, self.max_ttl_ms);
+  template <typename Self>
+  static auto Fields(Self& self) {
+    return std::tuple_cat(
+        std::tie(self.name, self.prefix),
+        std::tuple(SortedAndLimits<Self>{self}),
+        std::tie(self.max_keys, self.max_bytes, self.ttl_ms, self.max_ttl_ms));
   }
 };
 
@@ -70,6 +99,11 @@ struct Namespace : NamespaceSettings {
 
 // Sorted by prefix, and no two prefixes overlap: FindByPrefix() applies.
 using Namespaces = std::vector<Namespace>;
+
+// Only feature level 15 can store such a list.
+bool AnyHasLimit(const auto& namespaces) {
+  return std::ranges::any_of(namespaces, &NamespaceSettings::HasLimit);
+}
 
 const Namespace* FindNamespace(const Namespaces& all, absl::string_view name);
 

@@ -96,7 +96,10 @@ constexpr auto kChange = [](auto& change) {
     Case<SetAddress>(41, [](auto& c) { return Seq(kAddress(c), c.from.host, c.from.port); }),
     Case<SetMachine>(42, [](auto& c) { return Seq(Fixed(c.node), c.machine); }),
     Case<AddNamespace>(29, kOneField),
-    Case<ChangeNamespace>(30, kOneField),
+    Case<ChangeNamespace>(30, kOneField, [](auto& c) { return !c.NamesLimit(); }),
+    Case<ChangeNamespace>(45, [](auto& c) {
+      return Seq(c, c.max_keys_per_second, c.max_bytes_per_second); },
+                          [](auto& c) { return c.NamesLimit(); }),
     Case<RemoveNamespace>(31, kOneField),
     Case<MarkNamespace>(32, kOneField),
     Case<SpreadOverHosts>(33, kNothing),

@@ -306,6 +306,13 @@ struct ChangeNamespace {
   std::optional<uint64_t> max_bytes = {};
   std::optional<Millis> ttl_ms = {};
   std::optional<Millis> max_ttl_ms = {};
+  // With one of these, the change has another tag, and they follow Fields().
+  std::optional<uint64_t> max_keys_per_second = {};
+  std::optional<uint64_t> max_bytes_per_second = {};
+
+  bool NamesLimit() const {
+    return max_keys_per_second || max_bytes_per_second;
+  }
   static auto Fields(auto& self) {
     return std::tie(self.name, self.sorted, self.max_keys, self.max_bytes,
                     self.ttl_ms, self.max_ttl_ms);

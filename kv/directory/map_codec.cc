@@ -181,7 +181,7 @@ uint32_t LevelToRead(const ClusterMap& map) {
 uint8_t FormatOf(const ClusterMap& map) {
   if (map.has_unseen_servers || map.keep_spares > 0 ||
       !map.revocations.empty() || map.restore.standby.primary != 0 ||
-      map.redis_prefix != RedisPrefix::kShort ||
+      map.redis_prefix != RedisPrefix::kShort || AnyHasLimit(map.namespaces) ||
       std::ranges::any_of(map.nodes, [](const NodeInfo& node) {
         return node.resp_port != 0 || !node.machine.empty();
       })) {

@@ -63,6 +63,9 @@ absl::Status ApplyNamespaceChange(const ChangeNamespace& change,
   found->max_bytes = change.max_bytes.value_or(found->max_bytes);
   found->ttl_ms = change.ttl_ms.value_or(found->ttl_ms);
   found->max_ttl_ms = change.max_ttl_ms.value_or(found->max_ttl_ms);
+  Usage& limits = found->max_per_second;
+  limits = {change.max_keys_per_second.value_or(limits.keys),
+            change.max_bytes_per_second.value_or(limits.bytes)};
   if (found->full && !found->IsFull(*found->full)) found->full.reset();
   return CheckNamespace(*found);
 }

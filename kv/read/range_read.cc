@@ -150,6 +150,7 @@ void RangeRead::SkipHidden(size_t key_start) {
 
 absl::Status RangeRead::SearchSlot() {
   const uint32_t slot = *slot_;
+  ++page_.seeks;
   const bool from_end = request_.reverse && request_.to.empty();
   cursor_->Seek(SlotBegin(group_, from_end ? slot + 1 : slot) +
                 (request_.reverse ? request_.to : request_.from));

@@ -169,6 +169,10 @@ struct RestoreRevocations {
 struct ListNamespaces {
   static auto Fields(auto& /*self*/) { return std::tie(); }
 };
+// The same without their rate limits, which 0.6.0 cannot read.
+struct ListOldNamespaces {
+  static auto Fields(auto& /*self*/) { return std::tie(); }
+};
 
 // For group 0: adds a namespace, unless its name or its prefix is in use.
 struct RestoreNamespace {
@@ -201,9 +205,10 @@ struct RestoredFrom {
 // ChangeStandby, whose answers alone have RestoreState::standby at their end.
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
-                 ChangeRestore, RestoreToken, ListNamespaces, RestoreNamespace,
-                 RestoredFrom, MakeCut, ChangeStandby, CopyTokens, AskTraits,
-                 RestoreRevocations, AdoptRedisPrefix>;
+                 ChangeRestore, RestoreToken, ListOldNamespaces,
+                 RestoreNamespace, RestoredFrom, MakeCut, ChangeStandby,
+                 CopyTokens, AskTraits, RestoreRevocations, AdoptRedisPrefix,
+                 ListNamespaces>;
 
 Request BackupRequestFor(raft::GroupId group, const BackupRequest& request);
 std::string EncodeBody(const BackupRequest& request);

@@ -32,6 +32,9 @@ constexpr uint8_t kDetailsFlag = 16;
 constexpr uint8_t kReadFloorFlag = 32;  // only for session reads
 constexpr uint8_t kRangeFlag = 64;
 constexpr uint8_t kTypesFlag = 128;
+// Of a page.
+constexpr uint8_t kMoreFlag = 1;
+constexpr uint8_t kSeeksFlag = 2;
 // Beside the method of a range: a count follows its slots.
 constexpr uint8_t kCountedFlag = 128;
 
@@ -124,7 +127,9 @@ void AppendPage(const ScanPage& page, std::string* out) {
     AppendBytes(out, entry.value);
     AppendFixed64(out, entry.version);
   }
-  out->push_back(page.more ? 1 : 0);
+  out->push_back(static_cast<char>((page.more ? kMoreFlag : 0) |
+                                   (page.sends_seeks ? kSeeksFlag : 0)));
+  if (page.sends_seeks) AppendVarint(out, page.seeks);
   AppendVarint(out, page.next_slot);
   AppendBytes(out, page.next_from);
 }
@@ -161,12 +166,15 @@ bool ReadPage(Reader* in, ScanPage* page) {
     }
     page->bytes += entry.key.size() + entry.value.size();
   }
-  uint8_t more = 0;
-  if (!in->Byte(&more) || more > 1 || !ReadVarint32(in, &page->next_slot) ||
+  uint8_t flags = 0;
+  if (!in->Byte(&flags) || flags > (kMoreFlag | kSeeksFlag) ||
+      ((flags & kSeeksFlag) != 0 && !ReadVarint32(in, &page->seeks)) ||
+      !ReadVarint32(in, &page->next_slot) ||
       !ReadString(in, &page->next_from)) {
     return false;
   }
-  page->more = more == 1;
+  page->sends_seeks = (flags & kSeeksFlag) != 0;
+  page->more = (flags & kMoreFlag) != 0;
   if (!page->more) {
     page->next_slot = kSlotCount;
     page->next_from.clear();

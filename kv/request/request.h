@@ -241,6 +241,7 @@ enum class Subcode : uint8_t {
   kHolderIsBusy,  // with kOverloaded: a long script or its commit has the key
   kCutMustWait,   // with kUnavailable: this is the leader, so ask it again
   kBacklog,       // with kOverloaded: the write would wait too long in a queue
+  kOverLimit,     // with kOverloaded: the namespace has reached a rate limit
 };
 
 // Of a get, the item that was read. Of a write, the version that it got, and

@@ -51,6 +51,28 @@ void ForEachKey(const Request& request, Visit visit) {
   }
 }
 
+// The first key of a request, its prefix, or the lower bound of a range.
+inline absl::string_view FirstKeyOf(const Request& request) {
+  if (request.scan == nullptr) return request.key;
+  return request.IsRange() ? request.scan->from : request.scan->prefix;
+}
+
+// Calls visit(key, writes, bytes) for each key that a transaction or a batch
+// counts as load: the steps of its longer branch, and any comparisons beyond
+// their number. So a compare-and-swap is one key in either form.
+template <typename Visit>
+void ForEachCountedKey(const Transaction& transaction, Visit visit) {
+  const auto& [then, otherwise] = transaction.branches;
+  const auto& steps = then.size() >= otherwise.size() ? then : otherwise;
+  for (const Step& step : steps) {
+    visit(step.key, step.IsWrite(), step.key.size() + step.value.size());
+  }
+  for (size_t n = steps.size(); n < transaction.comparisons.size(); ++n) {
+    const Comparison& compared = transaction.comparisons[n];
+    visit(compared.key, false, compared.key.size() + compared.value.size());
+  }
+}
+
 // Whether `holds` for any step of the request, in either branch.
 template <typename Predicate>
 bool AnyStep(const Request& request, Predicate holds) {

@@ -89,8 +89,9 @@ struct ScanPage {
   // See ScanRequest::counts. A group that lacks the index sends an empty page
   // without it.
   std::optional<uint64_t> count;
-  uint64_t bytes = 0;  // of the entries
-  uint32_t seeks = 0;
+  uint64_t bytes = 0;        // of the entries
+  uint32_t seeks = 0;        // one for each slot that was searched
+  bool sends_seeks = false;  // in its frame; only for ClientHello::uncounted
   // False: the group does not serve the first slot, and the page is empty. One
   // whose later slots are not served ends before them.
   bool served = true;

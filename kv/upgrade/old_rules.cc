@@ -13,7 +13,19 @@ bool IsOneOf(const DirectoryChange& change) {
   return (std::holds_alternative<Kinds>(change) || ...);
 }
 
+bool NamesLimit(const DirectoryChange& change) {
+  if (const auto* addition = std::get_if<AddNamespace>(&change)) {
+    return addition->settings.HasLimit();
+  }
+  if (const auto* standby = std::get_if<ChangeStandby>(&change)) {
+    return AnyHasLimit(standby->namespaces);
+  }
+  const auto* const settings = std::get_if<ChangeNamespace>(&change);
+  return settings != nullptr && settings->NamesLimit();
+}
+
 uint32_t LowestLevelOf(const ClusterMap& map, const DirectoryChange& change) {
+  if (NamesLimit(change)) return 15;
   if (const auto* removal = std::get_if<RemoveNode>(&change)) {
     return removal->drained.empty() ? 0 : 1;
   }

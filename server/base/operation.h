@@ -17,6 +17,7 @@
 
 namespace kv739::server {
 
+class NamespaceAccount;
 class RetryTable;
 
 // The message of kWrongGroup where the group has given the slot away.
@@ -30,6 +31,13 @@ class ReplySink {
   virtual void Deliver(kv::Result reply) = 0;
   // All answers of this turn have been delivered: send them.
   virtual void Flush() = 0;
+};
+
+// What a request has paid on admission (server/request/namespace_accounts.h).
+struct Charge {
+  NamespaceAccount* account = nullptr;  // null: it is not counted
+  uint32_t keys = 0;
+  uint32_t bytes = 0;
 };
 
 struct Operation : kv::Request {
@@ -60,6 +68,7 @@ struct Operation : kv::Request {
   uint64_t map_epoch = UINT64_MAX;  // of the map by which it was checked
   uint64_t start_nanos = 0;         // Clock::MonotonicNanos() when it arrived
   uint64_t deadline_nanos = UINT64_MAX;  // from then on nobody waits for it
+  Charge charge;
 
   // For the log of slow requests.
   Timeline timeline;

@@ -29,6 +29,7 @@
 #include "server/replica/snapshot/snapshot_store.h"
 #include "server/replica/task_table.h"
 #include "server/replica/view/view_memory.h"
+#include "server/request/namespace_accounts.h"
 
 namespace kv739::server {
 namespace {
@@ -299,6 +300,7 @@ void Host::Impl::Submit(std::vector<Operation> operations) {
       rejection = admission.ApplyRules(operation);
     }
     if (!rejection) return false;
+    SettleCharge(operation.charge, *rejection);
     operation.sink->Deliver(*std::move(rejection));
     operation.sink->Flush();
     return true;

@@ -9,6 +9,7 @@
 #include "kv/request/batch.h"
 #include "raft/planted.h"
 #include "server/log/logging.h"
+#include "server/request/namespace_accounts.h"
 
 namespace kv739::server {
 namespace {
@@ -162,10 +163,12 @@ void Loop::PostFrom(InboxEvent event, bool on_log_thread) {
   auto* operations = std::get_if<std::vector<Operation>>(&event);
   if (operations == nullptr) return;  // Raft sends lost messages again
   for (Operation& operation : *operations) {
-    operation.sink->Deliver(operation.Rejection(
+    kv::Result rejection = operation.Rejection(
         kv::Code::kOverloaded,
         absl::StrCat("more than ", options_.max_inbox_events,
-                     " requests are queued in this server")));
+                     " requests are queued in this server"));
+    SettleCharge(operation.charge, rejection);
+    operation.sink->Deliver(std::move(rejection));
   }
   for (Operation& operation : *operations) operation.sink->Flush();
 }
@@ -195,6 +198,7 @@ void Loop::Run(bool on_log_thread) {
     context_.current_turn = &turn;
     turn.stats = &stats_;
     turn.slow_log = parts_.slow_log;
+    turn.load = &load_;
     turn.now_nanos = parts_.clock->MonotonicNanos();
     // Asked before the events: when it is busy now, its end is not among them,
     // unless HandleDurable() finds it there.
@@ -453,15 +457,7 @@ void Loop::HandleOperations(std::vector<Operation> operations, Turn& turn) {
       continue;
     }
     // Others send it on to the leader.
-    if (replica->IsLeader() && operation.IsBatch()) {
-      for (const kv::Step& step : kv::StepsOf(operation)) {
-        if (load_.Due()) Sample(operation, step.key, turn);
-      }
-    } else if (replica->IsLeader() &&
-               operation.action != kv::Action::kOpenSession &&
-               !operation.to_group && !operation.IsForGroup() && load_.Due()) {
-      Sample(operation, operation.key, turn);
-    }
+    if (replica->IsLeader()) load_.Observe(operation, turn.now_nanos);
     replica->Request(std::move(operation), turn);
     replica->Touch(turn);
   }

@@ -131,8 +131,6 @@ class Loop {
   void PostFrom(InboxEvent event, bool on_log_thread);
   void Handle(InboxEvent event, Turn& turn);
   void HandleOperations(std::vector<Operation> operations, Turn& turn);
-  void Sample(const Operation& operation, const std::string& key,
-              const Turn& turn);
   void HandlePeer(PeerEvent event, Turn& turn);
   // How often the keepers of the groups led here are asked.
   static constexpr uint64_t kKeeperTicks = 5;
@@ -259,7 +257,7 @@ class Loop {
   std::vector<raft::GroupId> waiting_;
   uint64_t timer_set_ = 0;  // when it rings; 0: it does not
   LoopStats stats_;
-  LoadSample load_;
+  LoadSample load_{parts_.maps};
   ClientLoad client_load_;
   SizeMeter sizes_{parts_};
   bool stopping_ = false;

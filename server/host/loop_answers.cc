@@ -290,6 +290,7 @@ bool Loop::ServeBatch(const ReadyReads& ready, Operation& batch, Turn& turn) {
     static_cast<kv::Step&>(get) = steps[position];
     get.body = nullptr;
     get.weight = 1;
+    get.charge = {batch.charge.account};  // the batch has paid for the request
     get.tag = position;
     disk_gets_.Add(ready, std::move(get), turn);
   }
@@ -401,19 +402,6 @@ void Loop::ReturnBlocked(std::vector<Operation> reads) {
       replica->Touch(turn);
     }
   });
-}
-
-void Loop::Sample(const Operation& operation, const std::string& key,
-                  const Turn& turn) {
-  SampledOperation sampled;
-  sampled.group = operation.group;
-  sampled.write = operation.row().role != Role::kReader;
-  sampled.at_nanos = turn.now_nanos;
-  sampled.slot = operation.scan != nullptr
-                     ? static_cast<kv::Slot>(operation.scan->slot)
-                     : parts_.maps->Get()->SlotOf(key);
-  sampled.key = key;
-  load_.Add(std::move(sampled));
 }
 
 void Loop::AddStats(HostStats* stats) const {

@@ -20,9 +20,12 @@ constexpr uint64_t kLittleDataBytes = uint64_t{1} << 30;
 constexpr uint64_t kLittleDataTicks = NodeReports::kReportTicks / 10;
 // Reads that one write costs the servers.
 constexpr double kReadsPerWrite = 3;
+// Bytes that cost as much as one read, as in kv::ScanPage::work().
+constexpr double kBytesPerRead = 1024;
 
 uint64_t WorkOf(const Rates& rates) {
-  return std::llround(rates.reads + kReadsPerWrite * rates.writes);
+  return std::llround(rates.reads + kReadsPerWrite * rates.writes +
+                      rates.bytes / kBytesPerRead);
 }
 
 uint64_t RawBytesOf(const RoomReport& report) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "kv/request/request_keys.h"
 
 namespace kv739::server {
 namespace {
@@ -52,7 +53,7 @@ void SlowLog::Add(const Operation& request, const kv::Result& result,
   slow.unix_ms = clock_->WallMillis();
   slow.label = result.label;
   slow.group = request.group;
-  if (request.HasKey()) slow.key = request.key;
+  slow.key = std::string(kv::OwnerOfKey(kv::FirstKeyOf(request)));
   slow.value_bytes = std::max<uint64_t>(
       {request.payload().size(), request.proposed_bytes, result.data_bytes()});
   slow.code = result.code;

@@ -28,7 +28,7 @@ struct SlowRequest {
   uint64_t unix_ms = 0;  // when it was answered
   kv::Label label;
   raft::GroupId group;
-  std::string key;
+  std::string key;           // the first one, or the lower bound
   uint64_t value_bytes = 0;  // the larger of what was sent and returned
   kv::Code code = kv::Code::kOk;
   uint64_t micros = 0;

@@ -207,7 +207,10 @@ class Builder {
               "Client connections rejected because too many files were open.",
               *source.refused_clients);
     }
-    if (source.requests != nullptr) FrontEnds(*source.requests);
+    if (source.requests != nullptr) {
+      FrontEnds(*source.requests);
+      NamespaceLoad(source.requests->accounts);
+    }
     if (source.redis != nullptr) Redis(*source.redis);
     Counter("kv739_log_lines_dropped_total",
             "Server log lines dropped because the output was not being read.",
@@ -287,6 +290,7 @@ class Builder {
   void Replicas(const std::vector<ReplicaStats>& replicas);
   void Snapshots(const std::vector<ReplicaStats>& replicas);
   void Sizes(const std::vector<ReplicaStats>& replicas);
+  void NamespaceLoad(const NamespaceAccounts& accounts);
   void SlowRequests(const SlowLog::Counts& counts);
   void DataModel(const std::vector<ReplicaStats>& replicas);
   void Backups(const std::vector<ReplicaStats>& replicas, uint64_t now_unix_ms);
@@ -669,6 +673,21 @@ void Builder::Namespaces(const std::vector<ReplicaStats>& replicas,
       if (one->max_bytes != 0) add(max_bytes, one->max_bytes);
       if (one->sorted) add(indexed, stats.indexed ? 1 : 0);
     }
+  }
+}
+
+void Builder::NamespaceLoad(const NamespaceAccounts& accounts) {
+  Family keys(&out_, MetricType::Counter, "kv739_namespace_used_keys_total",
+              "Keys that this server's clients have read and written.");
+  Family bytes(&out_, MetricType::Counter, "kv739_namespace_used_bytes_total",
+               "Bytes of the requests and results of this server's clients.");
+  Family limited(&out_, MetricType::Counter, "kv739_namespace_limited_total",
+                 "Requests that a rate limit has rejected or delayed.");
+  for (const NamespaceAccount::Report& used : accounts.Used(/*now_nanos=*/0)) {
+    const Labels name = {{"name", used.name}};
+    keys.Add(name, static_cast<double>(used.total.keys));
+    bytes.Add(name, static_cast<double>(used.total.bytes));
+    limited.Add(name, static_cast<double>(used.total.limited));
   }
 }
 

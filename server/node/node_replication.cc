@@ -76,7 +76,9 @@ void NodeReplication::KeepMaps() {
       background_->Run([this] { directory_->DeleteVouched(); });
     }
     forwarder_->OnNewMap();
+    rpc_->dispatcher()->accounts().Follow(*maps_.Get());
   });
+  rpc_->dispatcher()->accounts().Follow(*maps_.Get());
   map_saver_->OnNewMap();
   KeepLevel();
   ApplyRevocations();
@@ -194,6 +196,7 @@ void NodeReplication::LookAfter() {
   if (storage_->knows_disk()) RecordHistory();
   HintPeerAddresses();
   forwarder_->Tick(MonotonicTime());
+  rpc_->dispatcher()->accounts().Tick(Clock::Real()->MonotonicNanos());
   const std::shared_ptr<const kv::ClusterMap> map = maps_.Get();
   token_log_.Look(*map, absl::Now());
   ReportOwnFiles(*map);

@@ -16,6 +16,7 @@
 #include "server/redis/execution/remote_batches.h"
 #include "server/redis/messages/broker.h"
 #include "server/redis/queues/blocked_clients.h"
+#include "server/redis/queues/limited_clients.h"
 
 namespace kv739::redis {
 
@@ -25,9 +26,9 @@ class Service : public Services {
   // AttemptState::Shared.
   Service(Backend* cluster, ScriptPool* pool, EngineOptions given,
           ScriptPool* readers = nullptr)
-      : Services{cluster,      &executor_,       &budget_,
-                 &scripts_,    &scan_positions_, &blocked_,
-                 &hand_overs_, &broker_,         std::move(given)},
+      : Services{cluster,          &executor_,      &budget_,     &scripts_,
+                 &scan_positions_, &blocked_,       &hand_overs_, &broker_,
+                 &limited_,        std::move(given)},
         scripts_(backend, pool, options),
         executor_(this, pool, readers) {
     options.count_receivers = [this](absl::string_view channel, bool sharded) {
@@ -56,6 +57,7 @@ class Service : public Services {
   Broker broker_{backend, options};
   Executor executor_;
   BlockedClients blocked_{backend};
+  LimitedClients limited_{backend};
   HandOvers hand_overs_{backend, &executor_};
   RemoteBatches remote_batches_{this,
                                 std::bind_front(&Service::Resubmit, this)};

@@ -4,6 +4,9 @@
 #include <map>
 #include <utility>
 
+#include "kv/request/request_keys.h"
+#include "server/membership/map_holder.h"
+
 namespace kv739::server {
 namespace {
 
@@ -25,6 +28,33 @@ void KeepBusiest(std::vector<Load>* loads) {
 }
 
 }  // namespace
+
+void LoadSample::Observe(raft::GroupId group, const kv::Transaction& keys,
+                         uint64_t now_nanos) {
+  kv::ForEachCountedKey(
+      keys, [&](absl::string_view key, bool writes, size_t bytes) {
+        if (!Due()) return;
+        const MapHolder::Map map = maps_->Get();
+        const kv::Slot slot = map->SlotOf(key);
+        Add({.group = map->OwnerOf(slot) == group ? group : raft::kNoGroup,
+             .slot = slot,
+             .write = writes,
+             .at_nanos = now_nanos,
+             .key = std::string(kv::OwnerOfKey(key)),
+             .bytes = bytes});
+      });
+}
+
+void LoadSample::AddRequest(const kv::Request& request, uint64_t now_nanos) {
+  Add({.group = request.group,
+       .slot = request.scan != nullptr
+                   ? static_cast<kv::Slot>(request.scan->slot)
+                   : maps_->Get()->SlotOf(request.key),
+       .write = request.row().role != Role::kReader,
+       .at_nanos = now_nanos,
+       .key = std::string(kv::OwnerOfKey(request.key)),
+       .bytes = request.bytes()});
+}
 
 void LoadSample::Add(SampledOperation operation) {
   operation.stands_for = every_;
@@ -82,6 +112,7 @@ GroupLoad LoadOf(const std::vector<SampledOperation>& sample,
     const double rate = static_cast<double>(operation.stands_for) / seconds;
     const auto count = [&](Rates* rates) {
       (operation.write ? rates->writes : rates->reads) += rate;
+      rates->bytes += rate * static_cast<double>(operation.bytes);
     };
     count(&load.rates);
     // Scans go over many slots.

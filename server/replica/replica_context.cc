@@ -9,6 +9,7 @@
 #include "server/log/slow_log.h"
 #include "server/replica/replica_task.h"
 #include "server/replica/retry_table.h"
+#include "server/request/namespace_accounts.h"
 
 namespace kv739::server {
 
@@ -37,6 +38,7 @@ void Turn::Answer(Operation& operation, kv::Result reply) {
   if (slow_log != nullptr) {
     slow_log->Observe(operation, reply, std::max(now_nanos, read_nanos));
   }
+  SettleCharge(operation.charge, reply);
   replies.emplace_back(std::move(operation.sink), std::move(reply));
 }
 

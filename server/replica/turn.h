@@ -66,6 +66,7 @@ struct Turn {
   uint64_t now_nanos = 0;
   LoopStats* stats = nullptr;
   SlowLog* slow_log = nullptr;  // may be null
+  LoadSample* load = nullptr;   // null unless the loop is owned
   uint64_t read_nanos = 0;    // when the store was last read, after `now_nanos`
   uint64_t map_epoch = 0;     // for reads that another group has to answer
   bool clients_busy = false;  // see ClientLoad

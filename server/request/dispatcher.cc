@@ -8,6 +8,7 @@
 #include "kv/request/request_keys.h"
 #include "raft/planted.h"
 #include "server/auth/session_caller.h"
+#include "server/base/clock.h"
 
 namespace kv739::server {
 namespace {
@@ -90,11 +91,32 @@ std::optional<kv::Result> Dispatcher::Authorize(
   return rejection;
 }
 
+std::optional<kv::Result> Dispatcher::Bill(
+    const Sender& sender, Operation* operation, uint64_t now_nanos,
+    NamespaceAccounts::Hint* hint) const {
+  if ((sender.billing == Billing::kNone || sender.forwarded ||
+       sender.is_server) &&
+      !KV739_PLANTED(V7_forwarded_request_pays_twice)) {
+    return std::nullopt;
+  }
+  // A Redis session pays for its commands, but cannot know what a listing
+  // costs.
+  const bool of_redis = sender.front_end == FrontEnd::kRedis;
+  if (of_redis && !operation->IsPaged()) return std::nullopt;
+  return accounts().Admit(
+      operation,
+      /*may_reject=*/sender.billing == Billing::kLimited && !of_redis,
+      now_nanos, hint);
+}
+
 std::optional<kv::Result> Dispatcher::Add(const Sender& sender,
                                           Operation&& operation,
                                           Batch* batch) const {
   std::optional<kv::Result> rejection = Authorize(sender, operation);
   if (KV739_PLANTED(A1_local_request_not_authorized)) rejection.reset();
+  if (accounts().any() && !rejection) {
+    rejection = Bill(sender, &operation, operation.start_nanos, &batch->hint_);
+  }
   if (rejection) {
     rejection->tag = operation.tag;
   } else {
@@ -126,6 +148,11 @@ void Dispatcher::Execute(const Sender& sender, Operation operation,
       rejection = operation.Rejection(kv::Code::kInvalidArgument,
                                       std::string(valid.message()));
     }
+  }
+  if (accounts().any() && !rejection) {
+    NamespaceAccounts::Hint hint;
+    rejection =
+        Bill(sender, &operation, Clock::Real()->MonotonicNanos(), &hint);
   }
   if (rejection) {
     caller->Deliver(*std::move(rejection));

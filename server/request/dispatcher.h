@@ -1,8 +1,8 @@
 // The only way into the server for keys. A front end parses a request, names
 // its caller, and prints the result. The dispatcher checks the caller's
-// permission, then hands the request to a local replica or to the embedded
-// client. Only the dispatcher can fill a Batch, so no front end can skip the
-// check.
+// permission and the namespace's rate limits, then hands the request to a local
+// replica or to the embedded client. Only the dispatcher can fill a Batch, so
+// no front end can skip the checks.
 //
 // Threads: any, except Start(); nothing waits. A Sender or a Batch is used by
 // one thread at a time.
@@ -26,6 +26,15 @@
 
 namespace kv739::server {
 
+// How a namespace pays for the requests of a sender.
+enum class Billing : uint8_t {
+  kLimited,
+  // Never rejected: they continue a call that was admitted. Its first request
+  // may always cause a debt, so the call could otherwise never end.
+  kCounted,
+  kNone,  // of another server, which has counted them, or of a backup
+};
+
 // The caller of requests. Dispatcher::Authenticate() fills in the second
 // block.
 struct Sender {
@@ -40,6 +49,7 @@ struct Sender {
   bool forwarded = false;  // another server's front end has made the request
   bool is_server = false;  // this server, on nobody's behalf; also set `free`
   bool watches = false;    // set by watch_opener.h
+  Billing billing = Billing::kLimited;
 };
 
 class Dispatcher {
@@ -54,6 +64,7 @@ class Dispatcher {
    private:
     friend class Dispatcher;
     std::vector<Operation> operations_;
+    NamespaceAccounts::Hint hint_;
   };
 
   // Without a `forwarder`, which must outlive it, Execute() must not be called.
@@ -71,6 +82,7 @@ class Dispatcher {
   bool can_forward() const { return forwarder_ != nullptr; }
   // Front ends count each result that they send.
   const std::shared_ptr<RequestCounts>& counts() const { return counts_; }
+  NamespaceAccounts& accounts() const { return counts_->accounts; }
 
   // Checks that the credentials are still valid. Once for each message.
   void Authenticate(Sender* sender) const;
@@ -84,7 +96,8 @@ class Dispatcher {
                                       const kv::Request& request) const;
 
   // For a replica of this server, which rejects it unless it leads the group.
-  // Returns the rejection if the caller lacks the permission.
+  // Returns the rejection if the caller lacks the permission, or if the
+  // namespace is over a limit at `operation.start_nanos`.
   std::optional<kv::Result> Add(const Sender& sender, Operation&& operation,
                                 Batch* batch) const;
   // Each operation is answered once, through its sink. Empties `batch`.
@@ -105,6 +118,10 @@ class Dispatcher {
   }
 
  private:
+  std::optional<kv::Result> Bill(const Sender& sender, Operation* operation,
+                                 uint64_t now_nanos,
+                                 NamespaceAccounts::Hint* hint) const;
+
   const std::shared_ptr<const Access> access_;
   CallForwarder* const forwarder_;
   const std::shared_ptr<RequestCounts> counts_;

@@ -128,6 +128,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
         of_redis(from->front_end == FrontEnd::kRedis),
         counted_in(request.group),
         session_caller(from->operation.session_caller),
+        charge_(from->operation.charge),
         owner_(owner),
         caller_(std::move(from->caller)),
         quick_(caller_->IsQuick()) {
@@ -156,6 +157,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
       ++owner_->options_.counts
             ->forwarded[result.label.index()][static_cast<size_t>(result.code)];
     }
+    SettleCharge(charge_, result);
     caller_->Deliver(std::move(result));
     caller_->Flush();
   }
@@ -181,6 +183,7 @@ class EmbeddedClientImpl::Call : public client::Operation {
   const kv::SessionCaller session_caller;
 
  private:
+  const Charge charge_;
   EmbeddedClientImpl* const owner_;
   const std::shared_ptr<ForwardedCaller> caller_;
   const bool quick_;
@@ -228,6 +231,7 @@ std::unique_ptr<client::Client> EmbeddedClientImpl::MakeClient(
   }
   options.security.tls = options_.access->tls();
   options.security.prefer = options_.access->mode() == TlsMode::kAllow;
+  options.security.uncounted = true;
   options.local_link =
       [this](client::NodeIndex node, const std::string& address,
              client::Link::Owner* owner) -> std::unique_ptr<client::Link> {

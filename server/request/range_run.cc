@@ -45,6 +45,8 @@ class RangeRun final : public ForwardedCaller,
     }
     Operation next{walk_.Next()};
     if (next.IsRange()) next.options = options_;
+    // The page has caused a debt, and must be deleted nevertheless.
+    sender_.billing = next.IsRange() ? Billing::kLimited : Billing::kCounted;
     dispatcher_->Execute(sender_, std::move(next), shared_from_this(),
                          std::min(deadline_ - now, kDefaultPatience));
   }
@@ -76,7 +78,7 @@ class RangeRun final : public ForwardedCaller,
   }
 
   const Dispatcher* const dispatcher_;
-  const Sender sender_;
+  Sender sender_;
   const std::shared_ptr<RangeCaller> caller_;
   const kv::Options options_;
   const std::string start_;

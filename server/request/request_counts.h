@@ -9,6 +9,7 @@
 #include <cstdint>
 
 #include "kv/request/request.h"
+#include "server/request/namespace_accounts.h"
 
 namespace kv739::server {
 
@@ -31,6 +32,7 @@ struct RequestCounts {
   // Unary gRPC calls that were forwarded, by kv::Label::index().
   std::array<ByCode, kv::Label::kCount> forwarded{};
   Counter forwarding{0};  // in flight
+  NamespaceAccounts accounts;
 };
 
 }  // namespace kv739::server

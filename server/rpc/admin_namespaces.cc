@@ -12,14 +12,25 @@ namespace {
 
 using NamespacePlan = absl::StatusOr<kv::DirectoryChange>;
 
-NamespacePlan PlanNamespaceAddition(const v1::NamespaceSettings& given) {
-  const kv::NamespaceSettings settings = {.name = given.name(),
-                                          .prefix = given.prefix(),
-                                          .sorted = given.sorted(),
-                                          .max_keys = given.max_keys(),
-                                          .max_bytes = given.max_bytes(),
-                                          .ttl_ms = given.ttl_ms(),
-                                          .max_ttl_ms = given.max_ttl_ms()};
+absl::Status LimitsNeedUpgrade() {
+  return absl::FailedPreconditionError(
+      "rate limits need feature level 15, but some servers still run 0.6.0; "
+      "upgrade them first");
+}
+
+NamespacePlan PlanNamespaceAddition(const kv::ClusterMap& map,
+                                    const v1::NamespaceSettings& given) {
+  const kv::NamespaceSettings settings = {
+      .name = given.name(),
+      .prefix = given.prefix(),
+      .sorted = given.sorted(),
+      .max_keys = given.max_keys(),
+      .max_bytes = given.max_bytes(),
+      .ttl_ms = given.ttl_ms(),
+      .max_ttl_ms = given.max_ttl_ms(),
+      .max_per_second = {given.max_keys_per_second(),
+                         given.max_bytes_per_second()}};
+  if (settings.HasLimit() && !map.stores_files()) return LimitsNeedUpgrade();
   absl::Status valid = kv::CheckNamespace(settings);
   if (!valid.ok()) return valid;
   return kv::AddNamespace{settings};
@@ -54,24 +65,29 @@ NamespacePlan PlanNamespaceChange(const kv::ClusterMap& map,
       change.ttl_ms = given.ttl_ms();
     } else if (field == "max_ttl_ms") {
       change.max_ttl_ms = given.max_ttl_ms();
+    } else if (field == "max_keys_per_second") {
+      change.max_keys_per_second = given.max_keys_per_second();
+    } else if (field == "max_bytes_per_second") {
+      change.max_bytes_per_second = given.max_bytes_per_second();
     } else {
       all_known = false;
     }
   }
+  if (change.NamesLimit() && !map.stores_files()) return LimitsNeedUpgrade();
   if (all_known && !request.fields().empty()) return change;
   return absl::InvalidArgumentError(
       "the fields to change must be one or more of sorted, max_keys, "
-      "max_bytes, ttl_ms and max_ttl_ms");
+      "max_bytes, ttl_ms, max_ttl_ms, max_keys_per_second and "
+      "max_bytes_per_second");
 }
 
 }  // namespace
 
 void AdminService::AddNamespace(
     UnaryCall<v1::AddNamespaceRequest, v1::AddNamespaceResponse>* call) {
-  Change(call,
-         [given = call->request().settings()](const kv::ClusterMap& /*map*/) {
-           return PlanNamespaceAddition(given);
-         });
+  Change(call, [given = call->request().settings()](const kv::ClusterMap& map) {
+    return PlanNamespaceAddition(map, given);
+  });
 }
 
 void AdminService::ChangeNamespace(

@@ -127,12 +127,12 @@ void EncodeClosedKeys(const kv::RestoreState& state, bool names_keys,
   restore->set_prefix(running.prefix);
 }
 
-void EncodeSlowRequest(const SlowRequest& slow, bool names_keys,
+void EncodeSlowRequest(const SlowRequest& slow, bool names_key,
                        v1::SlowRequest* out) {
   out->set_unix_ms(static_cast<int64_t>(slow.unix_ms));
   out->set_action(slow.label.name());
   out->set_group(slow.group.value());
-  if (names_keys) out->set_key(slow.key);
+  if (names_key) out->set_key(slow.key);
   out->set_value_bytes(slow.value_bytes);
   out->set_result(kv::Describe(slow.code).name);
   out->set_micros(slow.micros);
@@ -153,6 +153,8 @@ void EncodeNamespace(const kv::Namespace& one, const Caller& caller,
   out->set_max_bytes(one.max_bytes);
   out->set_ttl_ms(one.ttl_ms);
   out->set_max_ttl_ms(one.max_ttl_ms);
+  out->set_max_keys_per_second(one.max_per_second.keys);
+  out->set_max_bytes_per_second(one.max_per_second.bytes);
   out->set_full(one.full.has_value());
 }
 
@@ -163,6 +165,17 @@ void EncodeNamespaceUsage(const NamespaceStats& stats,
   out->set_bytes(stats.usage.bytes);
   out->set_counted(stats.counted);
   out->set_indexed(stats.indexed);
+}
+
+void EncodeNamespaceLoad(const NamespaceAccounts& accounts, uint64_t now_nanos,
+                         v1::GetStatusResponse* out) {
+  for (const NamespaceAccount::Report& report : accounts.Used(now_nanos)) {
+    v1::NamespaceLoad* const load = out->add_namespace_load();
+    load->set_name(report.name);
+    load->set_keys(report.per_second.keys);
+    load->set_bytes(report.per_second.bytes);
+    load->set_limited(report.per_second.limited);
+  }
 }
 
 std::string TrustHash(const TlsContext& tls, const kv::ClusterMap& map) {
@@ -336,6 +349,7 @@ void EncodeReplica(const ReplicaStats& stats, uint32_t tick_ms,
 void EncodeRates(const Rates& rates, v1::Rates* out) {
   out->set_reads(rates.reads);
   out->set_writes(rates.writes);
+  out->set_bytes(rates.bytes);
 }
 
 void EncodeLoad(const GroupLoad& load, v1::GroupLoad* out) {
@@ -431,9 +445,18 @@ void ClusterService::GetStatus(StatusPool::Call* call) {
       call->response().add_warnings(sentence);
   }
   if (node_.slow_log != nullptr && call->request().slow_requests()) {
+    const absl::StatusOr<Caller> caller = loop_->callers()->Of(call->context());
+    const Access& access = loop_->dispatcher()->access();
     for (const SlowRequest& slow : node_.slow_log->Recent()) {
-      EncodeSlowRequest(slow, may.ok(), call->response().add_slow_requests());
+      EncodeSlowRequest(
+          slow,
+          caller.ok() && access.Check(*caller, Role::kReader, slow.key).ok(),
+          call->response().add_slow_requests());
     }
+  }
+  if (call->request().load()) {
+    EncodeNamespaceLoad(loop_->dispatcher()->accounts(), loop_->now_nanos(),
+                        &call->response());
   }
   // The handler answers on a thread of its choice, maybe when this service is
   // gone: the answer is made of copies.

@@ -21,7 +21,7 @@ set(workload_sources machine/sim_buffered_store.cc machine/sim_frames.cc checks/
   checks/world_budgets.cc workloads/world_locks.cc workloads/world_range_deletes.cc workloads/world_redis.cc workloads/world_workload.cc
   machine/sim_redis_listener.cc workloads/world_queues.cc faults/sim_net_faults.cc faults/world_health.cc machine/sim_space.cc
   faults/world_tight_disks.cc machine/sim_script_pool.cc faults/world_sickness.cc faults/world_group_sizes.cc
-  workloads/world_views.cc)
+  workloads/world_views.cc workloads/world_limits.cc)
 add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
   checks/sim_checks.cc machine/sim_clients.cc faults/sim_damage.cc faults/sim_damaged_store.cc faults/sim_disk_copy.cc
   checks/sim_keys.cc machine/sim_log.cc checks/sim_log_follower.cc checks/sim_model.cc machine/sim_net.cc machine/sim_process.cc

@@ -120,6 +120,7 @@ constexpr RareEvent kRareEvents[] = {
     {"session reads from leaders", &Result::leader_reads},
     {"tokens handed over", &Result::handovers},
     {"writes over quota", &Result::over_quota},
+    {"requests over a rate limit", &Result::over_limit},
     {"large values read", &Result::large_values},
     {"write-outs of buffers", &Result::write_outs},
     {"Redis commands", &Result::redis_commands},

@@ -23,6 +23,7 @@
 #include "tests/simulation/workloads/world_batches.h"
 #include "tests/simulation/workloads/world_cold_keys.h"
 #include "tests/simulation/workloads/world_large_values.h"
+#include "tests/simulation/workloads/world_limits.h"
 #include "tests/simulation/workloads/world_locks.h"
 #include "tests/simulation/workloads/world_new_cluster.h"
 #include "tests/simulation/workloads/world_outages.h"
@@ -151,7 +152,8 @@ World::World(const Options& options, Profile profile)
         std::pair(Fault::kOutages, &NewOutages),
         std::pair(Fault::kAddresses, &NewAddressChanges),
         std::pair(Fault::kViews, &NewViewReaders),
-        std::pair(Fault::kBatches, &NewBatchUsers)}) {
+        std::pair(Fault::kBatches, &NewBatchUsers),
+        std::pair(Fault::kLimits, &NewRateLimits)}) {
     if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
   }
 }

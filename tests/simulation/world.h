@@ -129,6 +129,7 @@ struct Result {
   uint64_t leader_reads = 0;
   uint64_t handovers = 0;  // of tokens
   uint64_t over_quota = 0;
+  uint64_t over_limit = 0;
   // Of the workloads and the write buffer.
   uint64_t large_values = 0;  // that were read
   uint64_t writes_on_full_disks = 0;

@@ -117,6 +117,7 @@ constexpr std::array<Kind, kFaults> kKinds = {{
     {"key-index", 0, 0},  // in three worlds of four
     {"batches", 0, 0},    // see DrawWorkloads()
     {"addresses", 0, 0},  // see DrawAddresses()
+    {"limits", 0, 0},     // see DrawLimits()
 }};
 // Those from here on are drawn by themselves, so that worlds without them stay
 // what they were.
@@ -141,6 +142,7 @@ constexpr uint64_t kStandbyStream = 0x57a9db;
 constexpr uint64_t kOverloadStream = 0x10ad;
 constexpr uint64_t kOutagesStream = 0x0da7e;
 constexpr uint64_t kKeyIndexStream = 0x1dec5;
+constexpr uint64_t kLimitStream = 0x11317;
 constexpr uint64_t kBatchStream = 0xba7c4;
 constexpr uint64_t kAddressStream = 0xadd2e55;
 constexpr std::initializer_list<Fault> kBackupKinds = {
@@ -403,6 +405,23 @@ void DrawKeyIndex(const Options& options, Profile* p) {
   p->faults[kKind] =
       (random.Chance(3, 4) && !options.without[kKind]) || options.with[kKind];
   p->mixed_key_index = p->has(Fault::kRanges) && random.Chance(1, 2);
+}
+
+// In one world of five.
+void DrawLimits(const Options& options, Profile* p) {
+  constexpr auto kKind = static_cast<size_t>(Fault::kLimits);
+  sim::SimRandom random(sim::SimRandom(options.seed + kLimitStream).Next());
+  p->faults[kKind] =
+      options.earlier == nullptr &&
+      ((random.Chance(1, 5) && !options.without[kKind]) || options.with[kKind]);
+  // The first kinds check that requests succeed during their faults. The last
+  // two would bring the limits to a cluster where nobody lifts them.
+  for (const Fault other :
+       {Fault::kSickServer, Fault::kColdKeys, Fault::kCatchUp, Fault::kOverload,
+        Fault::kOutages, Fault::kTightDisks, Fault::kNewCluster,
+        Fault::kStandby}) {
+    if (p->has(other)) Drop({Fault::kLimits}, p);
+  }
 }
 
 void DrawWorkloads(const Options& options, sim::SimRandom* random, Profile* p) {
@@ -745,6 +764,7 @@ Profile DrawProfile(const Options& options) {
   if (p.has(Fault::kOutages)) p.servers = p.servers < 5 ? 3 : 5;
   if (p.has(Fault::kTightDisks)) DrawCapacities(&health, &p);
   DrawKeyIndex(options, &p);
+  DrawLimits(options, &p);
   return p;
 }
 

@@ -131,6 +131,7 @@ enum class Fault : uint8_t {
   kKeyIndex,   // of all keys; see world_ranges.h
   kBatches,    // and updates, for the applications; see world_batches.h
   kAddresses,  // see world_addresses.h
+  kLimits,     // see world_limits.h
   kCount,
 };
 inline constexpr size_t kFaults = static_cast<size_t>(Fault::kCount);

@@ -145,6 +145,16 @@ TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverAlthoughProbesSucceed) {
   EXPECT_GT(Run(options).sick_checks, 0u);
 }
 
+TEST_F(WorldTest, RateLimitsChangeDuringFaults) {
+  Options options{.seed = 1, .seconds = 16};
+  options.without.set();
+  for (const Fault fault :
+       {Fault::kLimits, Fault::kLocks, Fault::kClientLoss}) {
+    options.with.set(static_cast<size_t>(fault));
+  }
+  EXPECT_GT(Run(options).over_limit, 0u);
+}
+
 TEST_F(WorldTest, AnOverloadedGroupKeepsItsRateAndRecovers) {
   for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
     Options options{.seed = seed, .seconds = 44};

@@ -1,6 +1,7 @@
 #include "client/admin/report/load_view.h"
 
 #include <algorithm>
+#include <map>
 
 #include "kv/text/value_json.h"
 
@@ -46,6 +47,40 @@ std::vector<SlotRow> BusiestSlots(const std::vector<GroupRow>& groups,
   return slots;
 }
 
+// In keys, each of which counts as much as a KiB.
+double WorkOf(const v1::NamespaceLoad& load) {
+  return load.keys() + load.bytes() / 1024;
+}
+
+std::vector<NamespaceRow> BusiestNamespaces(const ClusterAnswers& answers) {
+  struct Sum : NamespaceRow {
+    double most = -1;  // the work of the busiest server
+  };
+  std::map<std::string, Sum> sums;
+  for (const ServerAnswer& answer : answers.servers) {
+    for (const v1::NamespaceLoad& load : answer.response.namespace_load()) {
+      if (WorkOf(load) == 0 && load.limited() == 0) continue;
+      Sum& sum = sums[load.name()];
+      sum.load.set_name(load.name());
+      sum.load.set_keys(sum.load.keys() + load.keys());
+      sum.load.set_bytes(sum.load.bytes() + load.bytes());
+      sum.load.set_limited(sum.load.limited() + load.limited());
+      if (WorkOf(load) <= sum.most) continue;
+      sum.most = WorkOf(load);
+      sum.busiest_server = answer.address;
+    }
+  }
+  std::vector<NamespaceRow> rows;
+  rows.reserve(sums.size());
+  for (const auto& [name, sum] : sums) {
+    rows.push_back({sum.load, sum.busiest_server});
+  }
+  std::ranges::stable_sort(rows, std::greater<>(), [](const NamespaceRow& row) {
+    return WorkOf(row.load);
+  });
+  return rows;
+}
+
 void Add(const google::protobuf::RepeatedField<uint64_t>& counts,
          std::vector<uint64_t>* sum) {
   if (sum->size() < static_cast<size_t>(counts.size())) {
@@ -58,6 +93,7 @@ void Add(const google::protobuf::RepeatedField<uint64_t>& counts,
 
 LoadView BuildLoad(const ClusterAnswers& answers, size_t most_slots) {
   LoadView view;
+  view.namespaces = BusiestNamespaces(answers);
   view.groups = RowsOf(answers);
   view.slots = BusiestSlots(view.groups, most_slots);
   for (const ServerAnswer& answer : answers.servers) {
@@ -71,6 +107,14 @@ Json LoadJson(const LoadView& view) {
   Json json = {{"groups", Json::array()},
                {"slots", Json::array()},
                {"keys", Json::array()}};
+  json["namespaces"] = Json::array();
+  for (const auto& [load, busiest_server] : view.namespaces) {
+    json["namespaces"].push_back({{"name", load.name()},
+                                  {"keys_per_second", load.keys()},
+                                  {"bytes_per_second", load.bytes()},
+                                  {"limited_per_second", load.limited()},
+                                  {"busiest_server", busiest_server}});
+  }
   json["latency"] = {{"reads", view.read_latency},
                      {"writes", view.write_latency}};
   for (const GroupRow& group : view.groups) {

@@ -1,5 +1,5 @@
-// What the groups have to do, for people and for programs: which groups, slots
-// and keys are busiest, and how long operations take.
+// What the groups have to do, for people and for programs: which namespaces,
+// groups, slots and keys are busiest, and how long operations take.
 #ifndef KV739_CLIENT_ADMIN_REPORT_LOAD_VIEW_H_
 #define KV739_CLIENT_ADMIN_REPORT_LOAD_VIEW_H_
 
@@ -24,7 +24,13 @@ struct SlotRow {
   uint64_t group = 0;
   v1::SlotLoad load;
 };
+// The sum of all servers that have responded.
+struct NamespaceRow {
+  v1::NamespaceLoad load;
+  std::string busiest_server;
+};
 struct LoadView {
+  std::vector<NamespaceRow> namespaces;  // the busiest first, without idle ones
   std::vector<GroupRow> groups;
   std::vector<SlotRow> slots;
   // Of all servers, see v1::Latencies.

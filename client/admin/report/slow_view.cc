@@ -22,7 +22,7 @@ bool HasLeftCluster(const ClusterAnswers& answers, const std::string& address) {
          });
 }
 
-nlohmann::ordered_json SlowRowJson(const SlowRow& row, bool with_keys) {
+nlohmann::ordered_json SlowRowJson(const SlowRow& row) {
   const v1::SlowRequest& slow = row.request;
   nlohmann::ordered_json json = {
       {"time", absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ",
@@ -36,7 +36,7 @@ nlohmann::ordered_json SlowRowJson(const SlowRow& row, bool with_keys) {
       {"result", slow.result()},
       {"ms", MicrosAsMillis(slow.micros())},
       {"phases", nlohmann::ordered_json::array()}};
-  if (with_keys && !slow.key().empty()) json["key"] = ValueJson(slow.key());
+  if (!slow.key().empty()) json["key"] = ValueJson(slow.key());
   for (const v1::SlowRequest::Phase& phase : slow.phases()) {
     json["phases"].push_back(
         {{"name", phase.name()}, {"ms", MicrosAsMillis(phase.micros())}});
@@ -71,10 +71,10 @@ SlowView BuildSlow(const ClusterAnswers& answers, size_t most) {
   return view;
 }
 
-nlohmann::ordered_json SlowJson(const SlowView& view, bool with_keys) {
+nlohmann::ordered_json SlowJson(const SlowView& view) {
   nlohmann::ordered_json requests = nlohmann::ordered_json::array();
   for (const SlowRow& row : view.rows) {
-    requests.push_back(SlowRowJson(row, with_keys));
+    requests.push_back(SlowRowJson(row));
   }
   return {{"requests", std::move(requests)}, {"unreachable", view.unreachable}};
 }

@@ -23,7 +23,7 @@ struct SlowView {
 
 // From answers to a question with `slow_requests`: the `most` newest.
 SlowView BuildSlow(const ClusterAnswers& answers, size_t most);
-nlohmann::ordered_json SlowJson(const SlowView& view, bool with_keys);
+nlohmann::ordered_json SlowJson(const SlowView& view);
 
 }  // namespace kv739::admin
 

@@ -109,7 +109,8 @@ struct Manifest {
   // then stored as not verified; the field itself is not stored.
   bool mismatch = false;
   // Those within the chain's prefix, if they differ from the last ones in the
-  // chain. Format 2 stores them after the fields of format 1.
+  // chain. Format 2 stores them after the fields of format 1. Rate limits need
+  // format 3.
   std::optional<std::vector<kv::NamespaceSettings>> namespaces = {};
   // Likewise. Format 3 stores both optionals after the fields of format 1.
   std::optional<kv::ClusterTraits> traits = {};

@@ -216,7 +216,8 @@ absl::StatusOr<FileRef> Repository::WriteManifest(const Manifest& manifest) {
   }
   std::string content = kv::EncodeFields(stored);
   uint8_t format = kFirstFileFormat;
-  if (manifest.traits) {
+  if (manifest.traits ||
+      (manifest.namespaces && kv::AnyHasLimit(*manifest.namespaces))) {
     format = kTraitsFileFormat;
     kv::AppendFields(manifest.namespaces, &content);
     kv::AppendFields(manifest.traits, &content);

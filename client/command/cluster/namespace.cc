@@ -207,8 +207,9 @@ constexpr char kNamespaceAddHelp[] =
     "and increments; reads and deletes continue. Sizes count keys and values "
     "once for all replicas, and their units are powers of 1024.";
 constexpr char kNamespaceSetHelp[] =
-    "Settings that you do not name stay as they are, and `off` removes a quota "
-    "or a time to live. The prefix cannot change. Existing keys keep their "
+    "Settings that you do not name stay as they are, and `off` removes a "
+    "quota, a rate limit or a time to live. Rate limits apply to reads and "
+    "writes together. The prefix cannot change. Existing keys keep their "
     "times to live.";
 constexpr char kNamespaceRemoveHelp[] =
     "The keys stay, and tokens for the prefix stay valid. To delete the keys, "
@@ -242,6 +243,14 @@ std::optional<uint64_t> ParseNamespaceTtl(absl::string_view word) {
   return ttl.ok() ? std::optional<uint64_t>(*ttl) : std::nullopt;
 }
 
+// For a rate limit, 0 is the same as `off`.
+std::optional<uint64_t> ParseKeyRate(absl::string_view word) {
+  return word == "0" ? std::optional<uint64_t>(0) : ParseKeyQuota(word);
+}
+std::optional<uint64_t> ParseByteRate(absl::string_view word) {
+  return word == "0" ? std::optional<uint64_t>(0) : ParseByteQuota(word);
+}
+
 constexpr char kExpectedTtl[] =
     "a time from 1ms to 10 years, with a unit, such as 30s or 7d";
 
@@ -252,6 +261,13 @@ constexpr NamespaceLimit kNamespaceLimits[] = {
     {"--max-keys", "N", "Quota for the number of keys",
      "a whole number above 0", ParseKeyQuota, "max_keys",
      &v1::NamespaceSettings::set_max_keys},
+    {"--max-bytes-per-second", "SIZE",
+     "Rate limit at each server, such as 2MiB", "a size, such as 2MiB",
+     ParseByteRate, "max_bytes_per_second",
+     &v1::NamespaceSettings::set_max_bytes_per_second},
+    {"--max-keys-per-second", "N", "Rate limit for keys at each server",
+     "a whole number", ParseKeyRate, "max_keys_per_second",
+     &v1::NamespaceSettings::set_max_keys_per_second},
     {"--ttl", "TIME", "Time to live of writes that give none, such as 7d",
      kExpectedTtl, ParseNamespaceTtl, "ttl_ms",
      &v1::NamespaceSettings::set_ttl_ms},
@@ -328,11 +344,13 @@ void AddNamespace(Command* app) {
   AddSortedFlag(add, /*sorted=*/true, &a->given);
   AddNamespaceSettings(add, a);
 
-  CLI::App* set = add_verb("set", "Change the settings of a namespace",
-                           {"kv739 namespace set orders --max-keys 1000000",
-                            "kv739 namespace set orders --max-bytes off",
-                            "kv739 namespace set cache --sorted --wait"},
-                           kNamespaceSetHelp, NamespaceSet);
+  CLI::App* set =
+      add_verb("set", "Change the settings of a namespace",
+               {"kv739 namespace set orders --max-keys 1000000",
+                "kv739 namespace set orders --max-bytes off",
+                "kv739 namespace set batch --max-keys-per-second 500",
+                "kv739 namespace set cache --sorted --wait"},
+               kNamespaceSetHelp, NamespaceSet);
   CLI::Option* sorted = AddSortedFlag(set, /*sorted=*/true, &a->given);
   AddSortedFlag(set, /*sorted=*/false, &a->given)->excludes(sorted);
   AddNamespaceSettings(set, a);

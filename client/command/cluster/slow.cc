@@ -73,8 +73,7 @@ int Slow(Context& context, uint64_t count) {
   if (view.servers == 0) {
     return context.FailUnanswered(cluster.answers, "no server responded");
   }
-  context.Show(SlowText(view, context.UseColor()),
-               admin::SlowJson(view, /*with_keys=*/true));
+  context.Show(SlowText(view, context.UseColor()), admin::SlowJson(view));
   return kOk;
 }
 

@@ -1,4 +1,5 @@
-// top: the busiest groups, slots and keys.
+// top: the busiest namespaces, groups, slots and keys.
+#include <ranges>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -8,6 +9,7 @@
 #include "client/command/cluster/survey.h"
 #include "client/command/commands.h"
 #include "client/command/report/table.h"
+#include "kv/text/text.h"
 
 namespace kv739::command {
 namespace {
@@ -19,6 +21,8 @@ using admin::Total;
 
 // One key that is more of its group's work than this is worth a word.
 constexpr double kHotKey = 0.25;
+// It also needs this share of the bytes, or large writes are the real load.
+constexpr double kHotKeyBytes = 0.1;
 
 std::string Rate(double rate) {
   return rate > 0 && rate < 10 ? absl::StrFormat("%.1f", rate)
@@ -27,6 +31,24 @@ std::string Rate(double rate) {
 
 std::string Share(double part, double whole) {
   return absl::StrFormat("%.0f %%", whole > 0 ? 100 * part / whole : 0);
+}
+
+// Empty if no namespace is in use.
+std::string NamespaceLoadText(const LoadView& view, size_t most,
+                              bool use_color) {
+  if (view.namespaces.empty()) return "";
+  using Align = Table::Align;
+  Table table({{"NAMESPACE"},
+               {"KEYS/S", Align::kRight},
+               {"BYTES/S", Align::kRight},
+               {"LIMITED/S", Align::kRight},
+               {"BUSIEST SERVER"}});
+  for (const auto& [load, server] : view.namespaces | std::views::take(most)) {
+    table.Add({load.name().empty() ? "(none)" : load.name(), Rate(load.keys()),
+               Bytes(load.bytes()), Rate(load.limited()), server},
+              load.limited() > 0 ? Color::kYellow : Color::kNone);
+  }
+  return table.Format(use_color) + "\n";
 }
 
 std::string LoadText(const LoadView& view, bool use_color) {
@@ -63,7 +85,10 @@ std::string LoadText(const LoadView& view, bool use_color) {
   for (const GroupRow& group : groups) {
     const double whole = Total(group.load.rates());
     for (const v1::KeyLoad& key : group.load.keys()) {
-      if (Total(key.rates()) < kHotKey * whole) continue;
+      if (Total(key.rates()) < kHotKey * whole ||
+          key.rates().bytes() < kHotKeyBytes * group.load.rates().bytes()) {
+        continue;
+      }
       absl::StrAppend(&text, "\nHot key: ", Escape(key.key()), " (slot ",
                       key.slot(), ") causes ", Share(Total(key.rates()), whole),
                       " of the load on group ", group.group,
@@ -87,7 +112,9 @@ int Top(Context& context, uint64_t count) {
     return context.FailUnanswered(cluster.answers,
                                   "no group has a reachable leader");
   }
-  context.Show(LoadText(view, context.UseColor()), LoadJson(view));
+  context.Show(NamespaceLoadText(view, count, context.UseColor()) +
+                   LoadText(view, context.UseColor()),
+               LoadJson(view));
   return kOk;
 }
 
@@ -95,9 +122,9 @@ int Top(Context& context, uint64_t count) {
 
 void AddTop(Command* app) {
   auto* const count = app->Keep<uint64_t>(10);
-  app->Add("top", "Show the busiest groups, slots and keys", {"kv739 top -n 5"},
-           [count](Context& c) { return Top(c, *count); })
-      ->add_option("-n", *count, "Number of slots to show (default: 10)")
+  app->Add("top", "Show the busiest namespaces, groups, slots and keys",
+           {"kv739 top -n 5"}, [count](Context& c) { return Top(c, *count); })
+      ->add_option("-n", *count, "Number of namespaces and slots (default: 10)")
       ->check(WholeNumber());
 }
 

@@ -43,6 +43,12 @@ std::vector<std::string> NamespaceCells(const admin::NamespaceView& view) {
           view, usage.bytes(), settings.max_bytes(),
           [](uint64_t bytes) { return Bytes(static_cast<double>(bytes)); }),
       share ? absl::StrFormat("%.0f%%", std::floor(*share * 100 + 1e-9)) : "",
+      settings.max_keys_per_second() == 0
+          ? ""
+          : absl::StrCat(settings.max_keys_per_second()),
+      settings.max_bytes_per_second() == 0
+          ? ""
+          : Bytes(static_cast<double>(settings.max_bytes_per_second())),
       NamespaceTtlCell(settings.ttl_ms()),
       NamespaceTtlCell(settings.max_ttl_ms()),
       settings.sorted() ? view.IndexState() : "",
@@ -67,6 +73,8 @@ std::string NamespaceTable(std::vector<admin::NamespaceView> all, size_t most,
                {"KEYS", kRight},
                {"SIZE", kRight},
                {"USED", kRight, /*optional=*/true},
+               {"MAX KEYS/S", kRight, /*optional=*/true},
+               {"MAX BYTES/S", kRight, /*optional=*/true},
                {"TTL", kRight, /*optional=*/true},
                {"MAX TTL", kRight, /*optional=*/true},
                {"INDEX", kLeft, /*optional=*/true},

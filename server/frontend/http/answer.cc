@@ -14,10 +14,13 @@ struct FailureKind {
   absl::string_view next;
 };
 
-FailureKind KindOf(kv::Code code) {
+FailureKind KindOf(kv::Code code, kv::Subcode subcode) {
   using enum absl::StatusCode;
   constexpr absl::string_view kRetry = "the request had no effect; retry later";
   const kv::CodeRow row = kv::Describe(code);
+  if (code == kv::Code::kOverloaded && subcode == kv::Subcode::kOverLimit) {
+    return {429, "over_limit", kRetry};
+  }
   if (code == kv::Code::kOverQuota) {
     return {507, row.name,
             "nothing was written; delete keys of the namespace, or raise its "
@@ -134,10 +137,12 @@ http::Response ValueTooLong(size_t bytes) {
                      "split it across several keys");
 }
 
-absl::string_view FailureWord(kv::Code code) { return KindOf(code).word; }
+absl::string_view FailureWord(kv::Code code, kv::Subcode subcode) {
+  return KindOf(code, subcode).word;
+}
 
 http::Response Failure(const kv::Result& result) {
-  const FailureKind kind = KindOf(result.code);
+  const FailureKind kind = KindOf(result.code, result.subcode);
   return http::Error(kind.status, kind.word, result.message, kind.next);
 }
 

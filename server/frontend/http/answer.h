@@ -39,7 +39,8 @@ http::Response ValueTooLong(size_t bytes);
 
 // A failed request: its word for programs, and the answer. 503 says that
 // nothing took effect, 504 that a write may have.
-absl::string_view FailureWord(kv::Code code);
+absl::string_view FailureWord(kv::Code code,
+                              kv::Subcode subcode = kv::Subcode::kNone);
 http::Response Failure(const kv::Result& result);
 
 }  // namespace kv739::http_frontend

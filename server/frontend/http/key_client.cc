@@ -48,6 +48,13 @@ absl::Status KeyClient::UseView(absl::string_view token) {
   return SetOption(kv::Option::kView, token, &view_);
 }
 
+KeyClient KeyClient::Admitted() const {
+  KeyClient admitted = *this;
+  admitted.sender_ = std::make_shared<server::Sender>(*sender_);
+  admitted.sender_->billing = server::Billing::kCounted;
+  return admitted;
+}
+
 void KeyClient::Execute(kv::Request request, Done done,
                         Callback callback) const {
   if (view_.mask() != 0) request.options = view_;

@@ -30,6 +30,10 @@ class KeyClient {
   // All later requests read the view with this token.
   absl::Status UseView(absl::string_view token);
 
+  // For the later steps of a route whose first one has succeeded. No rate limit
+  // rejects them.
+  KeyClient Admitted() const;
+
   void Execute(kv::Request request, Done done,
                Callback callback = Callback::kQuick) const;
   // The route reports the outcome with Count().

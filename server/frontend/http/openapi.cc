@@ -109,6 +109,11 @@ std::vector<RouteResponse> CommonErrors(const Route& route) {
                 ? "The change may not have taken effect; retry"
                 : "The request had no effect; retry after the time in "
                   "Retry-After"});
+  if (!is_admin) {
+    errors.push_back({429,
+                      "A namespace is over its rate limit, and the request had "
+                      "no effect; retry after the time in Retry-After"});
+  }
   if (route.IsRead()) return errors;
   errors.push_back({415,
                     "The request has a Content-Encoding, which is not "

@@ -159,10 +159,19 @@ void HandleFolders(Services* s, const RouteRequest& request,
 }
 
 void HandleSlow(Services* s, const RouteRequest& request, http::Reply reply) {
-  const bool with_keys =
-      s->parts.access->Check(request.caller, Role::kReader).ok();
-  s->state.Get(with_keys ? Report::kSlowWithKeys : Report::kSlow,
-               std::move(reply));
+  s->state.Get(
+      Report::kSlow, [access = s->parts.access, caller = request.caller,
+                      reply = std::move(reply)](http::Response all) mutable {
+        if (all.status != 200) return reply(std::move(all));
+        Json slow = Json::parse(all.body);
+        for (Json& one : slow["requests"]) {
+          const absl::StatusOr<std::string> key = BytesOf(one, "key");
+          if (!key.ok() || !access->Check(caller, Role::kReader, *key).ok()) {
+            one["key"] = nullptr;
+          }
+        }
+        reply(JsonAnswer(slow));
+      });
 }
 
 void HandleNamespaces(Services* s, const RouteRequest& request,
@@ -512,7 +521,7 @@ std::vector<Route> StatusRoutes(Services* s) {
        .path = "/v1/top",
        .access = Access::kRead,
        .handler = state(Report::kTop),
-       .summary = "Show the busiest groups, slots and keys",
+       .summary = "Show the busiest namespaces, groups, slots and keys",
        .query = Query::kIgnored,
        .responses = {{200, "Same format as kv739 --json top", "Object"}}},
       {.method = "GET",
@@ -521,8 +530,8 @@ std::vector<Route> StatusRoutes(Services* s) {
        .summary = "List recent slow requests and where their time went",
        .query = Query::kIgnored,
        .responses = {{200,
-                      "Same format as kv739 --json slow. Keys are null unless "
-                      "the caller may read all keys",
+                      "Same format as kv739 --json slow. A key is null unless "
+                      "the caller may read it",
                       "Object"}}},
       {.method = "GET",
        .path = "/v1/events",

@@ -198,6 +198,12 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
                        "lib739kv and the kv739 command to ",
                        kv::kOldestRelease, " or later"));
     }
+    if (hello.uncounted() && owner_->dispatcher()
+                                 ->access()
+                                 .Check(sender_.requester.caller, Role::kAdmin)
+                                 .ok()) {
+      sender_.billing = Billing::kNone;
+    }
     greeted_ = true;
     parser_.set_max_payload(kMaxFramePayload);
     Say(FrameType::kHello, owner_->Hello(hello));
@@ -291,6 +297,10 @@ void ClientConnection::Deliver(kv::Result reply) {
   // Encoded, it takes less memory while it waits.
   if (const auto result = std::exchange(reply.transaction, nullptr)) {
     reply.value = kv::EncodeTransactionAnswer(*result);
+  }
+  // The server that has forwarded the request charges for them.
+  if (reply.page != nullptr) {
+    reply.page->sends_seeks = sender_.billing == Billing::kNone;
   }
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);

@@ -174,6 +174,7 @@ bool Connection::MayRead() const {
 
 bool Connection::MayParse() const {
   if (input_.empty() || session_->client().closing) return false;
+  if (session_->is_limited()) return false;
   // What MULTI has queued cannot leave without further commands.
   if (session_->idle()) return true;
   // The limits of the next command depend on the outcome of AUTH.

@@ -81,6 +81,8 @@ class Session final : public LocalOwner,
   bool IsSettling() const;
   // Every command has been answered.
   bool idle() const { return pending_commands() == 0; }
+  // A rate limit holds up its commands, so no further ones should be read.
+  bool is_limited() const { return is_limited_ && !queue_.empty(); }
   // Of the commands that have no reply yet.
   size_t pending_commands() const {
     return queue_.size() + jobs_.size() + submitted_ + (waiting_ ? 1 : 0);
@@ -95,6 +97,7 @@ class Session final : public LocalOwner,
     const Command* command = nullptr;  // null: unknown
     size_t bytes = 0;
     std::optional<ScriptStore::Found> script;
+    server::NamespaceAccount* account = nullptr;  // once it has paid
   };
 
   // The blocking command that is running.
@@ -120,6 +123,8 @@ class Session final : public LocalOwner,
   bool IsAuthenticated() const;
   // False if the first command has to wait.
   bool Prepare(Pending& next);
+  // Charges its namespace. False if it has to wait for a rate limit.
+  bool Pay(Pending& next);
   bool UsesKeys(const Command& command) const;
   void FollowMap();
   void AwaitOpening();
@@ -183,6 +188,7 @@ class Session final : public LocalOwner,
   bool waiting_ = false;      // for a request outside the executor
   bool opened_ = true;        // the cluster, as of FollowMap()
   bool advancing_ = false;
+  bool is_limited_ = false;
   bool input_ended_ = false;
   std::optional<Blocking> blocking_;
 

@@ -42,13 +42,14 @@ struct ClusterContext {
 
 struct Command {
   enum Flag : uint16_t {
-    kWrite = 1 << 0,          // needs the role writer for its keys
-    kRead = 1 << 1,           // needs the role reader for its keys
-    kBeforeAuth = 1 << 2,     // allowed without credentials
-    kNotInMulti = 1 << 3,     // as are all commands with `in_cluster`
-    kScript = 1 << 4,         // its first argument is a script
-    kScriptBySha = 1 << 5,    // or the SHA-1 of one
-    kTransaction = 1 << 6,    // has no handler: the session executes it
+    kWrite = 1 << 0,        // needs the role writer for its keys
+    kRead = 1 << 1,         // needs the role reader for its keys
+    kBeforeAuth = 1 << 2,   // allowed without credentials
+    kNotInMulti = 1 << 3,   // as are all commands with `in_cluster`
+    kScript = 1 << 4,       // its first argument is a script
+    kScriptBySha = 1 << 5,  // or the SHA-1 of one
+    kTransaction = 1 << 6,  // has no handler: the session executes it
+    kRenews = 1 << 7,       // it keeps a key alive, so no rate limit delays it
     kIgnoresValues = 1 << 8,  // only the existence of its keys matters
     kRemoves = 1 << 9,        // adds nothing, so a full disk or quota allows it
     kBlocks = 1 << 10,        // its handler may await keys; see Attempt

@@ -26,6 +26,7 @@ class Broker;
 class Failover;
 class Executor;   // only sessions use it
 class HandOvers;  // likewise
+class LimitedClients;
 class ReadBudget;
 class ScanPositions;
 class ScriptStore;
@@ -66,6 +67,7 @@ struct Services {
   BlockedClients* blocked = nullptr;
   HandOvers* hand_overs = nullptr;
   Broker* broker = nullptr;
+  LimitedClients* limited = nullptr;
   EngineOptions options;
   uint64_t random = 0;       // for NextRandom()
   bool allow_flush = false;  // of database 0, and FLUSHALL

@@ -79,6 +79,7 @@ struct Call {
   bool is_lone = false;
   // Of a PUBLISH: the subscribers on the server that has received it.
   std::optional<uint64_t> receivers;
+  server::NamespaceAccount* account = nullptr;  // that pays for its reply
 };
 
 struct WatchedKey {

@@ -273,6 +273,7 @@ class BackupTask final : public ReplicaTask {
     if (change.step == kv::ChangeStandby::Step::kDescribe) {
       return Serve(std::move(request), kv::DescribeCluster());
     }
+    if (kv::AnyHasLimit(change.namespaces) && !HasLevel15(request)) return;
     Change(std::move(request), change);
   }
 
@@ -332,11 +333,22 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::ListNamespaces& /*list*/) {
-    auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
+    ListNamespaces(std::move(request), /*with_limits=*/true);
+  }
+  void Serve(Operation request, const kv::ListOldNamespaces& /*list*/) {
+    ListNamespaces(std::move(request), /*with_limits=*/false);
+  }
+
+  void ListNamespaces(Operation request, bool with_limits) {
+    auto then = [this, with_limits](Operation& asked,
+                                    const kv::Result& /*ok*/) {
       if (!HasDirectory(asked)) return;
       const auto map = context_.machine().directory();
       kv::BackupAnswer answer;
       answer.namespaces.assign(map->namespaces.begin(), map->namespaces.end());
+      for (kv::NamespaceSettings& one : answer.namespaces) {
+        if (!with_limits) one.max_per_second = {};
+      }
       ReplyToBackup(context_, asked, std::move(answer));
     };
     context_.ConfirmLeadership(Continue(std::move(request), then));
@@ -344,6 +356,7 @@ class BackupTask final : public ReplicaTask {
 
   void Serve(Operation request, const kv::RestoreNamespace& restored) {
     if (!HasDirectory(request)) return;
+    if (restored.settings.HasLimit() && !HasLevel15(request)) return;
     Change(std::move(request), kv::AddNamespace{restored.settings});
   }
 

@@ -67,6 +67,12 @@ void TransactionParticipant::OnRequest(raft::NodeId from, PartRequest request) {
         from, id.home,
         PartReply{.id = id, .status = ReplyStatus::kRejected, .detail = why});
   }
+  // Home has sampled its own part with the request. A peek follows a read.
+  if (LoadSample* const load = context_.turn().load;
+      load != nullptr && id.home != context_.group() &&
+      request.mode != PartRequest::Mode::kPeek) {
+    load->Observe(context_.group(), part, context_.nanos());
+  }
   calls_[id] = call;
   call_bytes_ += call->bytes;
   const auto kept = std::make_shared<PartRequest>(std::move(request));

@@ -10,6 +10,7 @@
 #include "tests/simulation/checks/sim_keys.h"
 #include "tests/simulation/machine/sim_net.h"
 #include "tests/simulation/machine/sim_server.h"
+#include "tests/simulation/workloads/world_limits.h"
 #include "tests/simulation/workloads/world_requests.h"
 #include "tests/simulation/world.h"
 #include "tests/support/requests.h"
@@ -581,13 +582,14 @@ void SimClient::SendTo(client::NodeIndex node) {
             return;
           }
           server->Deliver(
-              [server, to = AnswerTo{number_, life, node},
+              [world = world_, server, to = AnswerTo{number_, life, node},
                operations = std::move(operations)]() mutable {
                 const auto sink = std::make_shared<Sink>(server, to);
                 for (server::Operation& operation : operations) {
                   operation.sink = sink;
                   operation.start_nanos = server->clock().MonotonicNanos();
                 }
+                ApplyRateLimits(world, server, &operations);
                 server->host()->Submit(std::move(operations));
               },
               /*of_client=*/true);

@@ -431,6 +431,7 @@ void SimServer::OnNewMap() {
     });
   }
   const auto map = process_->maps->Get();
+  process_->accounts.Follow(*map);
   const kv::NodeInfo* self = map->FindNode(id());
   if (self == nullptr || self->state != kv::NodeState::kLeft || gone_) return;
   Note("has left");

@@ -23,6 +23,7 @@
 #include "server/join/address_keeper.h"
 #include "server/join/joining.h"
 #include "server/membership/map_holder.h"
+#include "server/request/namespace_accounts.h"
 #include "tests/simulation/checks/sim_checks.h"
 #include "tests/simulation/checks/sim_shadow.h"
 #include "tests/simulation/faults/sim_disk_copy.h"
@@ -105,6 +106,7 @@ class SimServer {
   SimClock& clock() { return clock_; }
   SimSpace& space() { return disk_->space; }
   server::Host* host() { return process_ ? process_->host.get() : nullptr; }
+  server::NamespaceAccounts& accounts() { return process_->accounts; }
   server::MapHolder* maps() {
     return process_ ? process_->maps.get() : nullptr;
   }
@@ -213,6 +215,7 @@ class SimServer {
   };
   struct Process {
     ~Process();
+    server::NamespaceAccounts accounts;
     std::unique_ptr<server::MapHolder> maps;
     std::unique_ptr<sim::SimRandom> random;
     std::unique_ptr<wal::Wal> wal;

@@ -56,7 +56,7 @@ kv739_tests(server_rpc_tests
   TESTS rpc/rpc_service_test.cc rpc/rpc_stream_test.cc rpc/client_port_test.cc rpc/rpc_peers_test.cc rpc/rpc_join_test.cc
     rpc/snapshot_stream_test.cc rpc/admin_test.cc rpc/group_changes_test.cc peer/rpc_message_codec_test.cc
     peer/rpc_transport_test.cc peer/acceptor_test.cc net/tcp_options_test.cc request/forwarder_test.cc
-    rpc/watch_stream_test.cc
+    rpc/watch_stream_test.cc request/namespace_accounts_test.cc
   COVERS server/rpc/ server/net/ server/peer/ server/request/ server/frontend/ server/frontend/native/
   LIBS kv739_server kv739_fake_server LABELS unit rpc)
 kv739_tests(gateway_tests

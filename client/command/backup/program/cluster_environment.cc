@@ -183,6 +183,7 @@ absl::StatusOr<std::unique_ptr<client::Client>> MakeClient(
                                    ? given.connect_timeout_ms
                                    : client::kDefaultConnectTimeoutMs;
   options.security = {*std::move(tls), security->prefers(), security->token};
+  options.security.uncounted = true;
   options.source = kv::ServerSource(*name);
   return client::Client::Make(kv::InitialClusterMap(*file), options);
 }

@@ -53,12 +53,11 @@ http::Response AskEvents(admin::ClusterClient* client) {
       admin::BuildEvents(client->Ask(kPerServer, question), kEvents)));
 }
 
-http::Response AskSlow(bool with_keys, admin::ClusterClient* client) {
+http::Response AskSlow(admin::ClusterClient* client) {
   v1::GetStatusRequest question;
   question.set_slow_requests(true);
   return JsonAnswer(admin::SlowJson(
-      admin::BuildSlow(client->Ask(kPerServer, question), kSlowRequests),
-      with_keys));
+      admin::BuildSlow(client->Ask(kPerServer, question), kSlowRequests)));
 }
 
 http::Response AskNamespaces(admin::ClusterClient* client) {
@@ -179,8 +178,7 @@ ClusterState::ClusterState(std::function<Map()> map,
   add(Report::kStatus, std::bind_front(&ClusterState::AskStatus, this));
   add(Report::kTop, AskTop);
   add(Report::kEvents, AskEvents);
-  add(Report::kSlow, std::bind_front(AskSlow, /*with_keys=*/false));
-  add(Report::kSlowWithKeys, std::bind_front(AskSlow, /*with_keys=*/true));
+  add(Report::kSlow, AskSlow);
   add(Report::kBackups, AskBackups);
   add(Report::kNamespaces, AskNamespaces);
 }

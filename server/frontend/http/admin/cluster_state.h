@@ -60,8 +60,7 @@ class ClusterState {
     kStatus,
     kTop,
     kEvents,
-    kSlow,
-    kSlowWithKeys,
+    kSlow,  // with all keys
     kBackups,
     kNamespaces,  // with all prefixes
   };

@@ -23,6 +23,8 @@ constexpr NamespaceNumber kNamespaceNumbers[] = {
     {"max_bytes", &v1::NamespaceSettings::set_max_bytes},
     {"ttl_ms", &v1::NamespaceSettings::set_ttl_ms},
     {"max_ttl_ms", &v1::NamespaceSettings::set_max_ttl_ms},
+    {"max_keys_per_second", &v1::NamespaceSettings::set_max_keys_per_second},
+    {"max_bytes_per_second", &v1::NamespaceSettings::set_max_bytes_per_second},
 };
 
 absl::Status ReadNamespaceSettings(const Json& body,
@@ -52,8 +54,10 @@ absl::Status ReadNamespaceSettings(const Json& body,
 
 absl::StatusOr<v1::ChangeNamespaceRequest> ParseNamespaceRequest(
     const RouteRequest& request, bool with_prefix) {
-  std::vector<absl::string_view> known = {"sorted", "max_keys", "max_bytes",
-                                          "ttl_ms", "max_ttl_ms"};
+  std::vector<absl::string_view> known = {"sorted"};
+  for (const NamespaceNumber& number : kNamespaceNumbers) {
+    known.emplace_back(number.field);
+  }
   if (with_prefix) known.emplace_back("prefix");
   const absl::StatusOr<std::string> name = NamespaceInPath(request);
   if (!name.ok()) return name.status();

@@ -43,7 +43,8 @@ std::string FailedResult(absl::string_view code, absl::string_view message) {
 
 std::string ResultOf(const kv::Request& item, const kv::Result& result) {
   if (!result.ok()) {
-    return FailedResult(FailureWord(result.code), result.message);
+    return FailedResult(FailureWord(result.code, result.subcode),
+                        result.message);
   }
   if (item.IsConditional() && !result.swapped) {
     Json json = {{"code", "version_differs"}};

@@ -17,11 +17,13 @@ void ReadElementPage(const KeyClient& client,
   client.Execute(
       page->Next(),
       [client, page, reply = std::move(reply)](kv::Result& result) mutable {
-        const kv::Result failure = kv::Failure(result.code, result.message);
+        const kv::Result failure =
+            kv::Failure(result.code, result.message, result.subcode);
         const absl::Status status = page->Add(std::move(result));
         if (status.ok()) {
           return page->done() ? reply(JsonAnswer(ElementsJson(*page)))
-                              : ReadElementPage(client, page, std::move(reply));
+                              : ReadElementPage(client.Admitted(), page,
+                                                std::move(reply));
         }
         if (!failure.ok()) return reply(Failure(failure));
         if (absl::IsNotFound(status)) return reply(NoSuchKey());

@@ -66,6 +66,7 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
 
   void OnRange(kv::ScanRequest range, const kv::Result& result) {
     if (!result.ok()) return reply_(Failure(result));
+    client_ = client_.Admitted();
     const kv::ScanPage& page = *result.page;
     const kv::RangeMethod method =
         page.method.value_or(kv::RangeMethod::kAllSlots);
@@ -138,7 +139,7 @@ class FolderScan : public std::enable_shared_from_this<FolderScan> {
     reply_(JsonAnswer(json));
   }
 
-  const KeyClient client_;
+  KeyClient client_;
   FolderListing listing_;
   const std::shared_ptr<http::MemoryBudget> memory_;
   http::MemoryBudget::Lease lease_;  // for listing_

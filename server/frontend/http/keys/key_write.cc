@@ -65,6 +65,7 @@ void WriteIfAllowed(const std::shared_ptr<ConditionalWrite>& write) {
   get.extension = kv::Extend();  // a collection has a version too
   write->client.Execute(std::move(get), [write](kv::Result& result) {
     if (!result.ok()) return write->reply(Failure(result));
+    write->client = write->client.Admitted();
     WriteFor(result.version, write);
   });
 }
