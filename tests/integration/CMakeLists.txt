@@ -199,7 +199,7 @@ foreach(program interface_program_c interface_program_cpp)
 endforeach()
 
 foreach(script keys/namespaces keys/hashes clients/interfaces clients/following keys/views
-               keys/batches)
+               keys/batches keys/rate_limits)
   cmake_path(GET script FILENAME name)
   add_test(NAME ${name}_test
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}.py --build ${PROJECT_BINARY_DIR})

@@ -99,6 +99,10 @@ async function namespaces() {
   await find('#namespaces .meter.bad');
   await api(kv(`${prefix}a`), {method: 'DELETE'});
   await until('it has space again', () => getJson('/v1/namespaces/limited'), ({full}) => !full);
+  await api('/v1/namespaces/limited', {method: 'PATCH', body: JSON.stringify({max_keys_per_second: 500})});
+  await api(kv(`${prefix}a`));
+  await click('#refresh');
+  await shows('#namespace-load tbody', /limited\s+[\d.]+\s+at most 500 per server/);
 }
 
 async function events() {

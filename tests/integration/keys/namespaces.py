@@ -18,6 +18,7 @@ from fixture import wait_for
 SERVERS = range(3)
 SETTINGS = """\
 tls: {mode: allow, ca: ca.crt, certificate: localhost.crt, key: localhost.key}
+log.slow_request_ms: 1
 """
 TARGET = "kv739 -c localhost:7000"
 
@@ -70,6 +71,7 @@ class Namespaces(single_server.Case):
         self.assertEqual(self.listed()["orders"], {
             "name": "orders", "prefix": "orders/", "sorted": True, "max_keys": None,
             "max_bytes": 3 << 29, "ttl_ms": None, "max_ttl_ms": None, "keys": 1, "bytes": 15,
+            "max_keys_per_second": None, "max_bytes_per_second": None,
             "counted": True, "full": False, "index": "ready"})
         self.expect("kv739 namespace add orders --prefix orders/", "already exists", 1)
         self.expect("kv739 namespace add inner --prefix orders/eu/", "overlaps", 1)
@@ -125,15 +127,29 @@ class Namespaces(single_server.Case):
                       self.http("GET", "/v1/namespaces", token=token)[1]["namespaces"]):
             self.assertEqual([one["prefix"] for one in shown], [None, "orders/"])
         self.assertNotIn("cache/", str(self.http("GET", "/v1/status", token=token)))
+        self.show_only_own_slow_keys(shop, token)
         audit = "".join(log.read_text() for log in self.home.glob("data/*/access.log"))
         self.assertIn("AddNamespace", audit)
+
+    def show_only_own_slow_keys(self, shop: str, token: str) -> None:
+        def slow_keys() -> str:
+            for prefix in ("orders", "other"):  # a large transaction that writes nothing
+                self.http("POST", "/v1/txn", {
+                    "if": [{"key": f"{prefix}/slow", "value": "v" * 900_000}],
+                    "then": [{"op": "delete", "key": f"{prefix}/slow"}]})
+            return self.expect("kv739 slow")
+        wait_for("both slow keys", lambda: "orders/slow" in (text := slow_keys())
+                 and "other/slow" in text)
+        for shown in (self.expect(f"{shop} slow"), str(self.http("GET", "/v1/slow", token=token))):
+            self.assertIn("orders/slow", shown)
+            self.assertNotIn("other/slow", shown)
 
     def manage_over_http(self) -> None:
         path = "/v1/namespaces/raw"
         prefix = {"base64": "/wA="}
         self.assertEqual(self.http("PUT", path, {"prefix": prefix, "max_keys": 5})[0], 204)
         self.assertEqual(self.http("PUT", path, {"prefix": "other/"}, server=1)[0], 409)
-        change = {"max_keys": None, "ttl_ms": 1000}
+        change = {"max_keys": None, "ttl_ms": 1000, "max_bytes_per_second": 5}
         self.assertEqual(self.http("PATCH", path, change, server=2)[0], 204)
         shown = self.http("GET", path, server=1)[1]
         self.assertEqual(shown, shown | change | {"prefix": prefix})
@@ -149,7 +165,7 @@ class Namespaces(single_server.Case):
         follow = self.start("kv739 --json backup follow saved --point-every 1s").says('"point"')
         self.first_point = json.loads(next(
             line for line in follow.output().splitlines() if '"point"' in line))["point"]
-        self.expect("kv739 namespace set orders --max-keys 2")
+        self.expect("kv739 namespace set orders --max-keys 2 --max-keys-per-second 900")
         # The next point may have been taken before the change.
         points = follow.output().count('"point"')
         wait_for("two points", lambda: follow.output().count('"point"') >= points + 2)
@@ -173,6 +189,7 @@ class Namespaces(single_server.Case):
         restored = self.listed(TARGET)["orders"]
         self.assertEqual([restored[field] for field in ("keys", "max_keys", "index")],
                          [3, 2, "ready"])
+        self.assertEqual(restored["max_keys_per_second"], 900)
         self.expect(f"{restore} --replace --cut {self.first_point['cut']}",
                     "namespace orders keeps its current settings")
         self.assertEqual(self.listed(TARGET)["cache"]["ttl_ms"], 3_600_000)

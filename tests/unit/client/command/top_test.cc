@@ -18,6 +18,36 @@ void Set(v1::Rates* rates, double reads, double writes) {
   rates->set_writes(writes);
 }
 
+TEST(TopTest, LargeWritesAreBlamedInsteadOfASmallKey) {
+  FakeCluster cluster(
+      std::vector<FakeCluster::Kind>(5, FakeCluster::Kind::kUp));
+  v1::GroupLoad* const load =
+      cluster.status(0)->mutable_replicas(0)->mutable_load();
+  Set(load->mutable_rates(), 50, 10);
+  load->mutable_rates()->set_bytes(10 << 20);
+  load->add_slots();
+  v1::Rates* const small = load->add_keys()->mutable_rates();
+  Set(small, 50, 0);
+  small->set_bytes(1000);
+  const auto add = [&](int server, const char* name, double keys,
+                       double bytes) {
+    v1::NamespaceLoad* const used =
+        cluster.status(server)->add_namespace_load();
+    used->set_name(name);
+    used->set_keys(keys);
+    used->set_bytes(bytes);
+  };
+  add(0, "shop", 50, 1000);
+  add(0, "batch", 4, 4 << 20);
+  add(1, "batch", 6, 6 << 20);
+  const TempDir dir;
+  const std::string file = dir.Write("cluster.conf", cluster.ConfigText());
+  const Ran ran = RunCommand({"-c", file, "top"});
+  EXPECT_THAT(ran.out,
+              ::testing::ContainsRegex("batch +10 +10.0 MiB .*\nshop "));
+  EXPECT_THAT(ran.out, Not(HasSubstr("Hot key")));
+}
+
 TEST(TopTest, TheBusiestComeFirstAndAHotKeyIsNamed) {
   FakeCluster cluster(
       std::vector<FakeCluster::Kind>(10, FakeCluster::Kind::kUp));

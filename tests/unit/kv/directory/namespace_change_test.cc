@@ -99,6 +99,28 @@ TEST_F(NamespaceChange, ChangesOnlyWhatIsGiven) {
   Ignore(ChangeNamespace{.name = "a", .sorted = true});
 }
 
+TEST_F(NamespaceChange, RateLimitsNeedLevel15AndTheNewestFormat) {
+  const AddNamespace limited{
+      {.name = "b", .prefix = "b/", .sorted = true, .max_per_second = {1, 2}}};
+  const ChangeNamespace limit{.name = "a", .max_keys_per_second = 500};
+  map_.feature_level = kOldestLevel;
+  Accept(AddNamespace{{"a", "a/"}});
+  EXPECT_FALSE(Apply(limited).ok());
+  EXPECT_FALSE(Apply(limit).ok());
+  map_.feature_level = kFeatureLevel;
+  const char old_format = EncodeClusterMap(map_)[0];
+  Accept(limited);
+  Accept(limit);
+  Accept(ChangeNamespace{.name = "a", .max_bytes_per_second = 7});
+  EXPECT_EQ(map_.namespaces[0].max_per_second, (Usage{500, 7}));
+  EXPECT_TRUE(map_.namespaces[1] == Namespace{limited.settings});
+  EXPECT_GT(EncodeClusterMap(map_)[0], old_format);
+  EXPECT_EQ(absl::BytesToHexString(EncodeDirectoryChange(limited)),
+            "011d016202622f03010200000000");
+  EXPECT_EQ(absl::BytesToHexString(EncodeDirectoryChange(limit)),
+            "012d0161000000000001f40300");
+}
+
 TEST_F(NamespaceChange, TheMarkFollowsUsageAndQuota) {
   Accept(AddNamespace{{.name = "a", .prefix = "p/", .max_keys = 10}});
   Ignore(MarkNamespace{"p/", {9, 1000}});

@@ -40,7 +40,7 @@ const COLUMNS = [
   {title: 'Slots', class: 'number', sortBy: (g) => g.slots, cell: (g) => whole(g.slots)},
   {title: 'Keys', class: 'number', sortBy: (g) => g.keys, cell: keyCount},
   {title: 'Data', class: 'number', sortBy: (g) => g.bytes, cell: (g) => size(g.bytes)},
-  {title: 'Requests/s', class: 'number', sortBy: groupRate, cell: (g) => decimal(groupRate(g))},
+  {title: 'Keys/s', class: 'number', sortBy: groupRate, cell: (g) => decimal(groupRate(g))},
 ];
 
 const HOT_KEY_COLUMNS = [
@@ -94,7 +94,7 @@ function renderSlots(cluster) {
     moves.size > 0 && h('span', {}, h('span', {class: 'swatch hatched'}), `${count(moves.size, 'slot')} moving`),
     byLoad && (currentLoad() ?
         h('span', {}, 'idle ', [0, 1, 2, 3, 4].map((level) => h('span', {class: `swatch heat${level}`})),
-          `${decimal(Math.max(1, ...load.values()))} requests per second`) :
+          `${decimal(Math.max(1, ...load.values()))} keys per second`) :
         h('span', {}, 'The load is not available.')),
     group !== null && h('span', {}, `Group ${group} has ${ranges.length > 0 ? `slots ${rangesText(ranges)}` : 'no slots'}. `,
       h('a', {href: linkTo('groups')}, 'Show all groups')));

@@ -1,6 +1,6 @@
-// Namespaces, with their use and quotas.
+// Namespaces, with their use and quotas, and their load and rate limits.
 import {h, patch} from '../dom.js';
-import {DASH, duration, isKnown, millis, size, whole} from '../format.js';
+import {DASH, decimal, duration, isKnown, millis, size, whole} from '../format.js';
 import {keyParameter, nameOf} from '../key_names.js';
 import {linkTo} from '../route.js';
 import {Source} from '../sources.js';
@@ -10,6 +10,7 @@ import {badge, card, empty, meter, showFreshness, small, withCode} from '../widg
 const NEARLY_FULL = 0.9;
 
 const source = new Source('v1/namespaces');
+const top = new Source('v1/top');
 
 const share = (used, quota) => isKnown(used) && isKnown(quota) ? used / quota : 0;
 const usedShare = (one) => Math.max(share(one.keys, one.max_keys), share(one.bytes, one.max_bytes));
@@ -46,10 +47,38 @@ const COLUMNS = [
   {title: 'Index', cell: (one) => one.sorted ? one.index : DASH},
 ];
 
+const rateColumn = (title, field, format) => ({
+  title,
+  class: 'number',
+  cell: (one) => [format(one[field]), small(isKnown(one[`max_${field}`]) && `at most ${format(one[`max_${field}`])} per server`)],
+  sortBy: (one) => one[field],
+});
+
+const LOAD_COLUMNS = [
+  {title: 'Name', cell: (one) => one.name || '(none)', sortBy: (one) => one.name},
+  rateColumn('Keys/s', 'keys_per_second', decimal),
+  rateColumn('Bytes/s', 'bytes_per_second', (bytes) => size(Math.round(bytes))),
+  rateColumn('Limited/s', 'limited_per_second', decimal),
+  {title: 'Busiest server', cell: (one) => one.busiest_server},
+];
+
 const rows = h('div');
 const list = card('namespaces', 'Use and quotas', null, rows);
+const loadRows = h('div');
+const load = card('namespace-load', 'Load and rate limits', null, loadRows);
+
+function renderLoad() {
+  showFreshness(load, top);
+  if (!top.data) return;
+  const settingsOf = ({name}) => source.data?.namespaces.find((one) => one.name === name);
+  const busy = (top.data.namespaces ?? []).map((one) => ({...settingsOf(one), ...one}));
+  patch(loadRows, busy.length > 0 ?
+      table({label: 'Load of namespaces', columns: LOAD_COLUMNS, rows: busy, keyOf: ({name}) => `/${name}`}) :
+      empty('No namespace has had requests in the last ten seconds.'));
+}
 
 function render() {
+  renderLoad();
   showFreshness(list, source);
   if (!source.data) return;
   const all = source.data.namespaces;
@@ -61,7 +90,7 @@ function render() {
 export const namespaces = {
   name: 'namespaces',
   title: 'Namespaces',
-  element: h('div', {class: 'view'}, list),
-  sources: () => [source],
+  element: h('div', {class: 'view'}, list, load),
+  sources: () => [source, top],
   render,
 };
