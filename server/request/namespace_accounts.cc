@@ -114,7 +114,9 @@ void NamespaceAccount::TakeSample(uint64_t now_nanos) {
     return;
   }
   if (samples_.size() == kAccountSamples) samples_.erase(samples_.begin());
-  samples_.push_back({now_nanos, Total()});
+  // A new account's first requests belong to its first rates.
+  samples_.push_back(
+      {now_nanos, samples_.empty() ? Figures<uint64_t>() : Total()});
 }
 
 NamespaceAccount::Report NamespaceAccount::Read(uint64_t now_nanos) const {
