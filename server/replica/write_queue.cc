@@ -296,8 +296,8 @@ void WriteQueue::Propose(Turn& turn) {
         at, kv::Label::Of(operation), operation.tag, operation.start_nanos,
         operation.deadline_nanos, operation.map_epoch, operation.session,
         operation.sequence, operation.retries, operation.extension != nullptr,
-        operation.adds_data, operation.share, std::move(operation.sink),
-        std::move(operation.key),
+        operation.adds_data, operation.share, operation.charge,
+        std::move(operation.sink), std::move(operation.key),
         static_cast<uint32_t>(operation.payload().size()), operation.timeline});
     ++at.index;
   }

@@ -135,6 +135,7 @@ class WriteQueue {
     bool extended;
     bool adds_data;
     kv::Pacer::Share share;
+    Charge charge;
     std::shared_ptr<ReplySink> sink;
     // For the log of slow requests.
     std::string key;

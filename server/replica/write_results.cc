@@ -162,6 +162,7 @@ Operation WriteQueue::TakeInFlight() {
   operation.session = pending.session;
   operation.sequence = pending.sequence;
   operation.retries = pending.retries;
+  operation.charge = pending.charge;
   operation.sink = std::move(pending.sink);
   operation.group = replica_.group;
   operation.key = std::move(pending.key);

@@ -66,7 +66,7 @@ class RateLimits(single_server.Case):
         before = self.counted(), self.counted("used_bytes")
         for n in SERVERS:  # at least two of them forward
             self.assertEqual(self.http("GET", "/v1/kv/batch/00", server=n)[0], 200)
-            self.expect("kv739 get batch/00")
+            self.expect("kv739 set batch/00 v")
         self.assertEqual((self.counted() - before[0], self.counted("used_bytes") - before[1]),
                          (6, 6 * len("batch/00" + "v")))
         for n in SERVERS:  # an empty range searches the slots that have keys
@@ -87,7 +87,7 @@ class RateLimits(single_server.Case):
         waiting = self.redis("GET batch/00")
         self.assertEqual(self.redis("EXPIRE batch/01 600").recv(99), b":1\r\n")
         # This outlasts the lock's time to live, and the timeout of Redis commands.
-        self.assertIn(said, self.call("kv739 --timeout 3s put batch/00 new").stdout)
+        self.assertIn(said, self.call("kv739 --timeout 3000 put batch/00 new").stdout)
         self.expect("kv739 backup create saved --prefix batch/")
         lock.check_running()
         self.assertEqual(select.select([waiting], [], [], 0)[0], [])
