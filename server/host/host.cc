@@ -32,6 +32,7 @@
 #include "server/replica/snapshot/snapshot_store.h"
 #include "server/replica/task_table.h"
 #include "server/replica/view/view_memory.h"
+#include "server/request/namespace_accounts.h"
 
 namespace kv739::server {
 namespace {
@@ -306,6 +307,7 @@ void Host::Impl::Submit(std::vector<Operation> operations) {
       result = admission.ApplyRules(operation);
     }
     if (!result) return false;
+    SettleCharge(operation.charge, *result);
     operation.sink->Deliver(*std::move(result));
     answered.push_back(std::move(operation.sink));
     return true;

@@ -59,8 +59,8 @@ class Replica {
   bool vacant() const { return !machine_->applied().index; }
   ReplicaSnapshots& snapshots() { return *snapshots_; }
   raft::NodeId leader() const { return soft_.leader; }
-  // What other threads may know of the leader and the term, if that has changed.
-  // A replica in doubt vouches for no term.
+  // What other threads may know of the leader and the term, if that has
+  // changed. A replica in doubt vouches for no term.
   std::optional<raft::SoftState> TakeNewLeadership() {
     raft::SoftState now = soft_;
     if (core_->in_doubt()) now.term = raft::Term();

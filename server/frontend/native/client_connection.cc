@@ -204,6 +204,12 @@ absl::Status ClientConnection::OnFrame(const Frame& frame) {
     // A client takes a refusal to be about its credentials, and does not retry.
     // So one that finds no room is greeted, and its requests get the reason.
     room_ = place_.Claim(sender_.requester.caller);
+    if (hello.uncounted() && owner_->dispatcher()
+                                 ->access()
+                                 .Check(sender_.requester.caller, Role::kAdmin)
+                                 .ok()) {
+      sender_.billing = Billing::kNone;
+    }
     greeted_ = true;
     parser_.set_max_payload(kMaxFramePayload);
     Say(FrameType::kHello, owner_->Hello(hello));
@@ -300,6 +306,10 @@ void ClientConnection::Deliver(kv::Result reply) {
   // Encoded, it takes less memory while it waits.
   if (const auto result = std::exchange(reply.transaction, nullptr)) {
     reply.value = kv::EncodeTransactionAnswer(*result);
+  }
+  // The server that has forwarded the request charges for them.
+  if (reply.page != nullptr) {
+    reply.page->sends_seeks = sender_.billing == Billing::kNone;
   }
   const std::lock_guard lock(mutex_);
   results_.Answer(&reply);

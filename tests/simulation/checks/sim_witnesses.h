@@ -1,4 +1,4 @@
-// P56: a client accepts a get that its leader has not confirmed only after a
+// P57: a client accepts a get that its leader has not confirmed only after a
 // majority of that leader's voters has reported the leader's term, in response
 // to questions that were sent after the get began.
 //

@@ -10,6 +10,7 @@
 #include "tests/simulation/checks/sim_keys.h"
 #include "tests/simulation/machine/sim_net.h"
 #include "tests/simulation/machine/sim_server.h"
+#include "tests/simulation/workloads/world_limits.h"
 #include "tests/simulation/workloads/world_requests.h"
 #include "tests/simulation/world.h"
 #include "tests/support/requests.h"
@@ -462,7 +463,7 @@ void SimClient::Pump() {
     for (const auto& operation : effects.done) {
       if (!witnesses_.OnEnd(*operation)) {
         world_->checks().Fail(
-            absl::StrCat("P56 client ", number_, " accepts a get of ",
+            absl::StrCat("P57 client ", number_, " accepts a get of ",
                          operation->request.key,
                          " that no majority has confirmed since it began"));
       }
@@ -595,7 +596,7 @@ void SimClient::SendTo(client::NodeIndex node) {
             return;
           }
           server->Deliver(
-              [this, server, to = AnswerTo{number_, life, node},
+              [this, world = world_, server, to = AnswerTo{number_, life, node},
                operations = std::move(operations)]() mutable {
                 const auto sink = std::make_shared<Sink>(server, to);
                 for (server::Operation& operation : operations) {
@@ -604,6 +605,7 @@ void SimClient::SendTo(client::NodeIndex node) {
                   operation.sink = sink;
                   operation.start_nanos = server->clock().MonotonicNanos();
                 }
+                ApplyRateLimits(world, server, &operations);
                 server->host()->Submit(std::move(operations));
               },
               /*of_client=*/true);
