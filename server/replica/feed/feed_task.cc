@@ -15,7 +15,6 @@
 namespace kv739::server {
 namespace {
 
-constexpr size_t kMaxWatchRequests = 65536;
 // Events that one turn examines for watchers.
 constexpr size_t kWatchBytesOfTurn = 4 << 20;
 constexpr size_t kBytesOfWatchRequest = 1024;
@@ -28,7 +27,7 @@ class FeedTask final : public ReplicaTask {
   explicit FeedTask(TaskContext context) : context_(context) {}
 
   void OnRequest(Operation operation) override {
-    if (responder_.open() >= kMaxWatchRequests) {
+    if (!responder_.Begin(operation)) {
       return context_.Answer(
           operation,
           kv::Failure(kv::Code::kOverloaded,
@@ -48,7 +47,6 @@ class FeedTask final : public ReplicaTask {
     request->until_nanos =
         last_request_nanos_ + uint64_t{operation.wait_ms} * 1'000'000;
     request->operation = std::move(operation);
-    responder_.Begin();
     runnable_.push_back(std::move(request));
     Wake();
   }

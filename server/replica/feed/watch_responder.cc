@@ -73,7 +73,7 @@ void WatchResponder::Reject(WatchPointer request) {
 }
 
 void WatchResponder::End(WatchPointer request, kv::Result result) {
-  --open_;
+  shares_.Remove(request->operation.session_caller.id);
   context_.Answer(request->operation, std::move(result));
 }
 

@@ -5,10 +5,13 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "server/replica/feed/watch_shares.h"
 #include "server/replica/feed/watch_waiters.h"
 #include "server/replica/replica_task.h"
 
 namespace kv739::server {
+
+inline constexpr size_t kMaxWatchRequests = 65536;
 
 inline constexpr char kEventsTrimmed[] =
     "the events after the cursor are no longer stored";
@@ -22,8 +25,11 @@ class WatchResponder {
  public:
   explicit WatchResponder(TaskContext context) : context_(context) {}
 
-  void Begin() { ++open_; }
-  size_t open() const { return open_; }
+  // False if there is no room for the request.
+  bool Begin(const Operation& request) {
+    return shares_.Add(request.session_caller.id);
+  }
+  size_t open() const { return shares_.open(); }
   void Stop() { stopped_ = true; }
   bool stopped() const { return stopped_; }
   bool Serves() const { return !stopped_ && context_.ready(); }
@@ -45,7 +51,7 @@ class WatchResponder {
  private:
   TaskContext context_;
   bool stopped_ = false;
-  size_t open_ = 0;
+  WatchShares shares_{kMaxWatchRequests};
   kv::Topology topology_;
   uint64_t topology_epoch_ = 0;  // it has been the same since this one
   uint64_t map_epoch_ = 0;

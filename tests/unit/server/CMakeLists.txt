@@ -12,7 +12,7 @@ target_link_libraries(kv739_host_cluster PUBLIC kv739_server kv739_fake_disk kv7
   GTest::gtest)
 
 set(replica_tests replica/old_values_test.cc
-  replica/write_gathering_test.cc replica/retreat_test.cc replica/audit_test.cc
+  replica/write_gathering_test.cc replica/watch_shares_test.cc replica/retreat_test.cc replica/audit_test.cc
   replica/replica_store_test.cc replica/slot_mover_test.cc replica/slot_message_test.cc
   replica/lock_queue_test.cc replica/slow_members_test.cc replica/expiry_rules_test.cc
   base/space_ledger_test.cc os/reclaim_policy_test.cc)
