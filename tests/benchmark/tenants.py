@@ -166,7 +166,7 @@ def median_ms(cluster, seconds):
     result = json.loads(cluster.kv739(
         "--namespace", "shop", "bench", "--workload", "get", "--keys", "1", "--rate", "200",
         "--in-flight", "4", "--warmup", "0.5", "--seconds", str(seconds), "--json").stdout)
-    fixture.check(result["errors"] == 0, result)
+    fixture.check(result["errors"] == 0 and result["p50_ms"] > 0, result)
     return result["p50_ms"]
 
 
