@@ -174,6 +174,11 @@ void Engine::CountReports(const OperationPtr& get) {
   kv::ReadCondition condition =
       kv::DecodeFields<kv::ReadCondition>(*get->result.condition)
           .value_or(kv::ReadCondition{.needed = UINT32_MAX});
+  // The key's slot has moved, so the witnesses were asked about another group.
+  if (condition.group != get->group &&
+      !KV739_PLANTED(R9_terms_of_another_group)) {
+    get->questions.clear();
+  }
   uint32_t agreed = 0;
   bool open = false;
   for (const std::shared_ptr<Question>& question : get->questions) {

@@ -35,11 +35,13 @@ struct TermReport {
 // this term, in response to questions that were sent after the call began.
 struct ReadCondition {
   uint64_t generation = 0;
+  raft::GroupId group;  // the server's choice, which the client may not expect
   raft::Term term;
   uint32_t needed = 0;
   std::vector<raft::NodeId> others;
   static auto Fields(auto& self) {
-    return std::tie(self.generation, self.term, self.needed, self.others);
+    return std::tie(self.generation, self.group, self.term, self.needed,
+                    self.others);
   }
 };
 

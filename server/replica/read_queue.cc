@@ -53,7 +53,7 @@ bool ReadQueue::LeaveToWitnesses(Operation& read, const Turn& turn) {
   if (condition_.term != core.term() || condition_.generation != generation ||
       condition_voters_ != *voters) {
     condition_voters_ = *voters;
-    condition_ = {generation, core.term(),
+    condition_ = {generation, replica_.group, core.term(),
                   static_cast<uint32_t>(voters->size() / 2), *voters};
     std::erase(condition_.others, replica_.options.self);
     encoded_condition_ =

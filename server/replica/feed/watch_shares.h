@@ -1,7 +1,7 @@
 // Shares a group's watch requests among their callers, by the rule for
-// connections (server/net/shared_pool.h): at the limit, a caller gets in only if
-// another one has more than twice as many. No request is ended for that. Each
-// lasts seconds at most, and its caller then has to ask again.
+// connections (server/net/shared_pool.h): at the limit, a caller gets in only
+// if another one has more than twice as many. No request is ended for that.
+// Each lasts seconds at most, and its caller then has to ask again.
 #ifndef KV739_SERVER_REPLICA_FEED_WATCH_SHARES_H_
 #define KV739_SERVER_REPLICA_FEED_WATCH_SHARES_H_
 

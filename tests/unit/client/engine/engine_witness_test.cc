@@ -69,7 +69,7 @@ class EngineWitnessTest : public ::testing::Test {
     kv::Result answer;
     answer.tag = get.tag;
     answer.found = true;
-    kv::ReadCondition condition{map_.generation, kTerm, 2};
+    kv::ReadCondition condition{map_.generation, group_, kTerm, 2};
     for (const NodeIndex node : others) condition.others.push_back(IdOf(node));
     if (!others.empty()) {
       answer.condition =
@@ -101,6 +101,7 @@ class EngineWitnessTest : public ::testing::Test {
 
   Instant now_ = 1000 * kSecond;
   kv::ClusterMap map_ = MapOf(5);
+  raft::GroupId group_ = map_.groups[0].id;  // that the leader names
   Engine engine_{map_, {.seed = 1}};
   std::vector<Outgoing> gets_;
   std::map<NodeIndex, uint64_t> questions_;  // their tags
@@ -161,6 +162,15 @@ TEST_F(EngineWitnessTest, OnlyTheLeadersVotersCount) {
   Report(1);
   Report(2);
   Answer(gets_.at(0), {1, 3, 4});
+  ExpectOrdinaryGet(get);
+}
+
+TEST_F(EngineWitnessTest, ReportsDoNotCountForTheGroupThatASlotHasMovedTo) {
+  const Get get = Send();
+  Report(1);
+  Report(2);
+  ++group_;
+  Answer();
   ExpectOrdinaryGet(get);
 }
 
