@@ -11,9 +11,9 @@
 //
 // Nothing that is safe depends on who is asked when. What a commit may lose is
 // time: if a prompt follower does not answer, the others are asked after
-// Options::hold_back_nanos, or after twice the usual time of a commit if that
-// is longer. It is not prompt much longer then, for it counts as slow as it has
-// not answered for long.
+// Options::hold_back_nanos, or after twice the time that load adds to a commit
+// if that is longer. It is not prompt much longer then, for it counts as slow
+// as it has not answered for long.
 //
 // Followers that are behind are no matter of this: what is not the end of the
 // log is sent at once, and so is all while members change or leadership moves.
@@ -101,7 +101,7 @@ std::optional<uint64_t> Core::HoldEnds(const Progress& peer) const {
   if (peer.pace().hold == Pace::Hold::kOver) return 0;
   if (log_.committed() == log_.last()) return std::nullopt;
   return leader.thrift.waits_since() +
-         std::max(options_.hold_back_nanos, 2 * leader.thrift.usual_nanos());
+         std::max(options_.hold_back_nanos, 2 * leader.thrift.queueing_nanos());
 }
 
 bool Core::IsHeldBack(const Progress& peer) const {

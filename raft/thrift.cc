@@ -48,6 +48,7 @@ void Thrift::Count(uint64_t nanos) {
   const uint64_t counted =
       settling ? nanos : std::min(nanos, kMaxRatio * average_);
   AddTo(&average_, counted);
+  fastest_ = std::min(fastest_, nanos);
   if (turn_ == Turn::kRest) {
     if (batches_ >= rest_) NextTurn();
     return;

@@ -91,8 +91,11 @@ class Thrift {
   // Whether only a majority is to be asked first, now.
   bool asks_few() const { return few_ != (turn_ == Turn::kTrial); }
 
-  // The time of a commit: a moving average, or 0.
-  uint64_t usual_nanos() const { return average_; }
+  // How much longer than the fastest commit a usual one takes. Load adds to
+  // this, and distance does not.
+  uint64_t queueing_nanos() const {
+    return average_ - std::min(average_, fastest_);
+  }
   // When the batch that is being timed was proposed, or else the last commit.
   uint64_t waits_since() const { return timed_at_; }
 
@@ -114,6 +117,7 @@ class Thrift {
   uint64_t kept_nanos_ = 0;  // both turns around the trial
   uint64_t trial_nanos_ = 0;
   uint64_t average_ = 0;
+  uint64_t fastest_ = UINT64_MAX;
   uint64_t timed_at_ = 0;  // when a timed batch was last proposed or committed
   Index seen_;
   IndexTimer timer_;

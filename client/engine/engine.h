@@ -247,6 +247,13 @@ class Engine {
     std::shared_ptr<Question> question;  // the latest
     Instant usual_time = 0;              // of its reports; 0: unknown
     Instant paused_until = 0;
+    int late_reports = 0;  // in a row
+
+    // It is not asked until then, and its time is measured anew afterwards.
+    void PauseUntil(Instant end) {
+      paused_until = std::max(paused_until, end);
+      usual_time = 0;
+    }
   };
   struct NodeQueue {
     Witness witness;

@@ -22,8 +22,11 @@ namespace {
 constexpr size_t kMaxPendingWithWitnesses = 128;
 // The pause after a witness has failed, or a leader has confirmed a get itself.
 constexpr Instant kWitnessPause = 1000 * kMillisecond;
-// A report is late after twice its usual time and this much.
+// A report is late after twice the time of the leader's answer and this much.
+// A witness that is so far away saves little over the leader's own round.
 constexpr Instant kReportSlack = 2 * kMillisecond;
+// The pause doubles with each late report in a row, up to this many times.
+constexpr int kMaxPauseDoublings = 8;
 
 }  // namespace
 
@@ -132,14 +135,17 @@ void Engine::EndQuestion(const OperationPtr& operation) {
                           .value_or(kv::TermReport());
   }
   Witness& witness = QueueOf(question.node).witness;
-  if (question.report.server) {
+  if (!question.report.server) {
+    if (question.sent_at != kNever ||
+        !router_.health(question.node).connected()) {
+      witness.PauseUntil(now_ + kWitnessPause);
+    }
+  } else if (now_ >= witness.paused_until) {
+    witness.late_reports = 0;
     witness.usual_time =
         witness.usual_time == 0
             ? now_ - question.sent_at
             : (3 * witness.usual_time + now_ - question.sent_at) / 4;
-  } else if (question.sent_at != kNever ||
-             !router_.health(question.node).connected()) {
-    witness.paused_until = now_ + kWitnessPause;
   }
   for (const uint64_t tag : std::exchange(question.waiting_tags, {})) {
     const auto attempt = attempts_.find(tag);
@@ -157,16 +163,10 @@ void Engine::OnConditionalAnswer(const OperationPtr& get, kv::Result&& answer) {
   get->result = std::move(answer);
   CountReports(get);
   if (!get->awaits_reports()) return;
-  get->next_step = now_;
   for (const std::shared_ptr<Question>& question : get->questions) {
-    if (question->phase == Phase::kDone) continue;
-    question->waiting_tags.push_back(tag);
-    // A witness that was never asked gets as long as the leader has taken.
-    const Instant usual = std::max(QueueOf(question->node).witness.usual_time,
-                                   now_ - get->tried_at);
-    get->next_step =
-        std::max(get->next_step, get->tried_at + 2 * usual + kReportSlack);
+    if (question->phase != Phase::kDone) question->waiting_tags.push_back(tag);
   }
+  get->next_step = now_ + (now_ - get->tried_at) + kReportSlack;
   ArmNext(get);
 }
 
@@ -192,7 +192,7 @@ void Engine::CountReports(const OperationPtr& get) {
                 KV739_PLANTED(R9_majority_of_an_outdated_configuration))) {
       ++agreed;
     } else {
-      QueueOf(question->node).witness.paused_until = now_ + kWitnessPause;
+      QueueOf(question->node).witness.PauseUntil(now_ + kWitnessPause);
     }
   }
   if (agreed < condition.needed) {
@@ -210,8 +210,11 @@ void Engine::CountReports(const OperationPtr& get) {
 void Engine::AskLeaderToConfirm(const OperationPtr& get) {
   KV739_PROBE(client_cannot_confirm_a_read);
   for (const std::shared_ptr<Question>& question : get->questions) {
-    if (question->phase == Phase::kDone) continue;
-    QueueOf(question->node).witness.paused_until = now_ + kWitnessPause;
+    Witness& witness = QueueOf(question->node).witness;
+    if (question->phase == Phase::kDone || now_ < witness.paused_until)
+      continue;
+    const int doublings = std::min(witness.late_reports++, kMaxPauseDoublings);
+    witness.PauseUntil(now_ + (kWitnessPause << doublings));
   }
   DropAttempts(get);
   get->doubt = 0;

@@ -120,6 +120,24 @@ TEST_F(HoldingBackTest, EntriesThatAreNotCommittedWaitOnlyForTheSetTime) {
   EXPECT_EQ(Asked(Pass(1)), Others(few));
 }
 
+// Else a follower's death would pause writes for two round trips.
+TEST(HoldingBackFarTest, DistanceDoesNotLengthenTheWait) {
+  CoreUnderTest core(FiveWith(kHold));
+  uint64_t now = 1'000'000'000;
+  core->SetTime(now);
+  core.BecomeLeader({2, 3});
+  for (int n = 0; n < 20; ++n) {
+    core.Propose();
+    core.Turn();
+    core->SetTime(now += 20 * kHold);
+    core.AcknowledgeAll({2, 3, 4, 5});
+    core.Ticks(1);
+  }
+  core.Propose();
+  core.Turn();
+  EXPECT_EQ(core->HeldBackUntil(), now + kHold);
+}
+
 // The entries reach the others in time, and the next ones go to those who
 // answer.
 TEST_F(HoldingBackTest, WhoStallsIsReplaced) {

@@ -184,6 +184,42 @@ TEST_F(EngineWitnessTest, ASilentWitnessDelaysOneGetBriefly) {
   EXPECT_THAT(Asked(), ::testing::ElementsAre(1, 3));
 }
 
+TEST_F(EngineWitnessTest, AWitnessThatHasStalledOnceIsAskedAgain) {
+  const Get get = Send();
+  Answer();
+  Report(1);
+  const auto stalled = questions_;
+  Pass(4 * kMillisecond);
+  ExpectOrdinaryGet(get);
+  Pass(800 * kMillisecond);
+  questions_ = stalled;
+  Report(2);
+  Pass(kSecond);
+  Send();
+  EXPECT_THAT(Asked(), ::testing::ElementsAre(1, 2));
+}
+
+TEST_F(EngineWitnessTest, FarWitnessesDelayFewGetsAndNoneForLong) {
+  int delayed = 0;
+  for (int n = 0; n < 300; ++n) {
+    const Get get = Send();
+    const auto asked = questions_;
+    if (asked.empty()) {
+      Answer(gets_.at(0), {});
+    } else {
+      ++delayed;
+      Answer();
+      Pass(4 * kMillisecond);
+      ExpectOrdinaryGet(get);
+    }
+    Pass(80 * kMillisecond);
+    questions_ = asked;
+    for (const NodeIndex node : Asked()) Report(node);
+  }
+  EXPECT_GT(delayed, 0);
+  EXPECT_LE(delayed, 10);
+}
+
 TEST_F(EngineWitnessTest, ALostConnectionEndsTheWaitAtOnce) {
   const Get get = Send();
   Answer();
