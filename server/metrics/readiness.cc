@@ -65,6 +65,7 @@ std::vector<std::string> WhyNotReady(const ServerState& server,
                                      const std::optional<HostStats>& host) {
   Condition condition = server.condition;
   if (condition.store.ok()) condition.disk.reset();
+  condition.files_for_clients = 0;  // the other callers still get in
   std::vector<std::string> reasons = condition.Problems();
   if (server.stopping) reasons.emplace_back(kStoppingReason);
   if (!host) {

@@ -91,6 +91,11 @@ TEST_F(ReadinessTest, AFullDiskCountsOnlyIfTheStoreHasFailed) {
   EXPECT_THAT(Reasons(), SizeIs(2));
 }
 
+TEST_F(ReadinessTest, OneCallersLeakedConnectionsDoNotCount) {
+  server_.condition.open_files = server_.condition.files_for_clients = 768;
+  EXPECT_THAT(Reasons(), IsEmpty());
+}
+
 TEST_F(ReadinessTest, TheMonitorNoticesReplicasThatStopResponding) {
   absl::AnyInvocable<void(HostStats)> check;
   const ReadinessSources sources = {
