@@ -133,6 +133,7 @@ void Connection::OnReady(uint32_t events) {
   if (state_ == State::kNew) Greet();
   if (state_ != State::kOpen && state_ != State::kLeaving) return;
   if ((events & EPOLLERR) != 0) return OnGone(PendingErrorOf(stream_.fd()));
+  if ((events & EPOLLRDHUP) != 0 && WatchesForEnd()) EndInput();
   if (MayRead()) {
     Read();
   } else if ((events & EPOLLHUP) != 0) {
@@ -185,9 +186,17 @@ bool Connection::MayRead() const {
                             input_.size() < shared_->options.read_ahead_bytes);
 }
 
+// Reading would not find the client's end behind the commands that wait.
+bool Connection::WatchesForEnd() const {
+  return !input_ended_ && session_ != nullptr && session_->is_limited();
+}
+
 bool Connection::MayParse() const {
   if (input_.empty() || session_->client().closing) return false;
-  if (session_->is_limited()) return false;
+  if (session_->is_limited() &&
+      session_->pending_commands() > Session::kLookahead) {
+    return false;
+  }
   // What MULTI has queued cannot leave without further commands.
   if (session_->idle()) return true;
   // The limits of the next command depend on the outcome of AUTH.
@@ -345,6 +354,7 @@ void Connection::Send() {
   if (LacksRequestMemory()) shared_->await_request_memory.insert(id_);
   if (LacksReplyMemory()) shared_->await_reply_memory.insert(id_);
   WaitFor((MayRead() ? uint32_t{EPOLLIN} : 0) |
+          (WatchesForEnd() ? uint32_t{EPOLLRDHUP} : 0) |
           (output_.empty() ? 0 : uint32_t{EPOLLOUT}));
 }
 

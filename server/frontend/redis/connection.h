@@ -139,6 +139,7 @@ class Connection final : public server::Poller::Watcher,
   void Write();
   void DiscardOutput();
   bool MayRead() const;
+  bool WatchesForEnd() const;
   bool MayParse() const;
   bool LacksRequestMemory() const;
   bool LacksReplyMemory() const;

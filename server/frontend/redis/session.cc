@@ -6,12 +6,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "raft/planted.h"
-#include "server/redis/commands/command_cost.h"
 #include "server/redis/commands/permissions.h"
 #include "server/redis/commands/sha1.h"
 #include "server/redis/execution/executor.h"
 #include "server/redis/execution/hand_overs.h"
-#include "server/redis/queues/limited_clients.h"
 #include "server/redis/workspace/key_context.h"
 
 namespace kv739::redis {
@@ -48,6 +46,7 @@ void Session::Add(ParsedCommand command) {
                                          : FindCommand)(added.arguments[0]);
   added.bytes = BytesOf(added.arguments);
   queued_bytes_ += added.bytes;
+  if (limit_wait_) ShortenWaitForLock();
 }
 
 void Session::Advance() {
@@ -138,40 +137,6 @@ bool Session::Prepare(Pending& next) {
        (multi_.active || !command->Has(Command::kBlocks))) ||
       (command->Has(Command::kTransaction) && !command->Has(Command::kRead));
   return joins_batch || jobs_.empty();
-}
-
-// The wait precedes the job, so it does not count towards the job's timeout.
-bool Session::Pay(Pending& next) {
-  LimitedClients& limited = *services_->limited;
-  const Command* const command = next.command;
-  const bool was_limited = std::exchange(is_limited_, false);
-  if (!limited.counts() || command == nullptr || doomed_ > 0 ||
-      !command->Has(Command::kRead | Command::kWrite) ||
-      (KV739_PLANTED(V7_direct_read_is_free) &&
-       !command->Has(Command::kWrite))) {
-    return true;
-  }
-  const CommandCost cost = CostOf(*command, next.arguments);
-  const std::string key = StoredKey(client_.database, cost.first_key);
-  // No caller may spend the balance of a namespace that it cannot use.
-  server::NamespaceAccount* const account =
-      limited.AccountOf(IsGranted(*client_.identity, key, /*writes=*/false)
-                            ? key
-                            : absl::string_view());
-  if (limited.MayRun(account) || command->Has(Command::kRenews)) {
-    account->Spend(cost.usage);
-    next.account = account;
-    return true;
-  }
-  if (!was_limited) account->CountLimited();
-  is_limited_ = true;
-  if (!jobs_.empty()) return false;
-  waiting_ = true;
-  limited.Wait(account, [this, self = shared_from_this()] {
-    waiting_ = false;
-    OnProgress();
-  });
-  return false;
 }
 
 bool Session::UsesKeys(const Command& command) const {

@@ -24,6 +24,7 @@
 #include "server/redis/messages/subscriptions.h"
 #include "server/redis/protocol/arguments.h"
 #include "server/redis/queues/blocked_clients.h"
+#include "server/redis/queues/limited_clients.h"
 #include "server/redis/workspace/job_owner.h"
 
 namespace kv739::redis {
@@ -34,6 +35,12 @@ class Session final : public LocalOwner,
  public:
   // How long after an unknown outcome its client may still be settling it.
   static constexpr absl::Duration kSettleTime = absl::Minutes(1);
+  // No limit may cost a holder its lock. So if one of the next `kLookahead`
+  // commands may keep a lock, and none up to it is larger than `kSmallBytes`,
+  // the first one waits at most `kBriefWait` for a rate limit. It still pays.
+  static constexpr size_t kLookahead = 8;
+  static constexpr size_t kSmallBytes = 4 << 10;
+  static constexpr absl::Duration kBriefWait = absl::Milliseconds(200);
 
   class Output {
    public:
@@ -66,7 +73,8 @@ class Session final : public LocalOwner,
   void Add(ParsedCommand command);
   // Starts the queued commands, and adds the replies that need no waiting.
   void Advance();
-  // No further commands will come, so one that blocks ends the connection.
+  // No further commands will come, so one that blocks, or waits for a rate
+  // limit, ends the connection.
   void EndInput();
   // The connection has ended. Queued commands are dropped, and the output is
   // not used again. True if what the kernel has yet to send must be dropped.
@@ -81,7 +89,8 @@ class Session final : public LocalOwner,
   bool IsSettling() const;
   // Every command has been answered.
   bool idle() const { return pending_commands() == 0; }
-  // A rate limit holds up its commands, so no further ones should be read.
+  // A rate limit holds up its commands, so only the next `kLookahead` should
+  // be read.
   bool is_limited() const { return is_limited_ && !queue_.empty(); }
   // Of the commands that have no reply yet.
   size_t pending_commands() const {
@@ -98,6 +107,13 @@ class Session final : public LocalOwner,
     size_t bytes = 0;
     std::optional<ScriptStore::Found> script;
     server::NamespaceAccount* account = nullptr;  // once it has paid
+    bool is_overdue = false;  // its brief wait for a rate limit is over
+  };
+
+  // The wait of the first command for a rate limit.
+  struct LimitWait {
+    LimitedClients::Ticket ticket;
+    bool is_brief = false;
   };
 
   // The blocking command that is running.
@@ -123,8 +139,6 @@ class Session final : public LocalOwner,
   bool IsAuthenticated() const;
   // False if the first command has to wait.
   bool Prepare(Pending& next);
-  // Charges its namespace. False if it has to wait for a rate limit.
-  bool Pay(Pending& next);
   bool UsesKeys(const Command& command) const;
   void FollowMap();
   void AwaitOpening();
@@ -143,6 +157,13 @@ class Session final : public LocalOwner,
   void AddJob(Job job);
   void Resume(std::string reply);
   void ReportLimit(absl::string_view reply) const;  // if it names one
+
+  // In session_limits.cc.
+  // Charges its namespace. False if it has to wait for a rate limit.
+  bool Pay(Pending& next);
+  bool HoldsUpLock() const;
+  void ShortenWaitForLock();
+  void EndLimitWait();
 
   // In session_multi.cc.
   void RunTransactionCommand(const Pending& next, bool doomed);
@@ -190,6 +211,7 @@ class Session final : public LocalOwner,
   bool advancing_ = false;
   bool is_limited_ = false;
   bool input_ended_ = false;
+  std::optional<LimitWait> limit_wait_;
   std::optional<Blocking> blocking_;
 
   MultiState multi_;

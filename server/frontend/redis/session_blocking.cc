@@ -106,15 +106,20 @@ void Session::EndBlocking() {
 
 void Session::EndInput() {
   input_ended_ = true;
-  if (!blocking_) return;
-  if (blocking_->attempt != nullptr) {
-    blocking_->attempt->cancelled = true;
-    // Otherwise its job will not run, and there will be no reply.
-    if (submitted_ > 0) return;
-    jobs_.clear();
+  if (limit_wait_) {
+    EndLimitWait();
+  } else if (blocking_) {
+    if (blocking_->attempt != nullptr) {
+      blocking_->attempt->cancelled = true;
+      // Otherwise its job will not run, and there will be no reply.
+      if (submitted_ > 0) return;
+      jobs_.clear();
+    }
+    EndBlocking();
+    waiting_ = false;
+  } else {
+    return;
   }
-  EndBlocking();
-  waiting_ = false;
   client_.closing = true;
   queue_.clear();
   queued_bytes_ = started_bytes_ = doomed_ = 0;

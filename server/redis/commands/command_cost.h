@@ -3,20 +3,24 @@
 #ifndef KV739_SERVER_REDIS_COMMANDS_COMMAND_COST_H_
 #define KV739_SERVER_REDIS_COMMANDS_COMMAND_COST_H_
 
-#include "absl/strings/string_view.h"
+#include <string>
+
 #include "kv/cluster/namespaces.h"
 #include "server/redis/commands/command.h"
 
 namespace kv739::redis {
 
 struct CommandCost {
-  // It chooses the namespace. For KEYS and SCAN it is their pattern.
-  absl::string_view first_key;
+  // The stored key or prefix that chooses the namespace. It may be empty.
+  std::string key;
   kv::Usage usage;  // the keys that it names, at least one, and its arguments
 };
 
-// The arguments may be invalid.
-CommandCost CostOf(const Command& command, const Arguments& arguments);
+// For both functions, the arguments may be invalid.
+CommandCost CostOf(const Command& command, const Arguments& arguments,
+                   const Identity& identity, Database database);
+// Whether lock libraries renew or release their locks with such a command.
+bool MayKeepLock(const Command& command, const Arguments& arguments);
 
 }  // namespace kv739::redis
 

@@ -20,10 +20,17 @@ bool LimitedClients::MayRun(Account* account) const {
          (account == serving_ || !lines_.contains(account));
 }
 
-void LimitedClients::Wait(Account* account, Backend::Task wake) {
+LimitedClients::Ticket LimitedClients::Wait(Account* account,
+                                            Backend::Task wake) {
   const auto [line, is_new] = lines_.try_emplace(account);
-  line->second.push_back(std::move(wake));
+  line->second.emplace(++last_number_, std::move(wake));
   if (is_new) ServeLater(account);
+  return {account, last_number_};
+}
+
+void LimitedClients::Leave(Ticket ticket) {
+  const auto line = lines_.find(ticket.account);
+  if (line != lines_.end()) line->second.erase(ticket.number);
 }
 
 void LimitedClients::ServeLater(Account* account) {
@@ -31,12 +38,11 @@ void LimitedClients::ServeLater(Account* account) {
 }
 
 void LimitedClients::Serve(Account* account) {
-  std::deque<Backend::Task>& line = lines_.at(account);
+  std::map<uint64_t, Backend::Task>& line = lines_.at(account);
   serving_ = account;
-  for (size_t left = line.size(); left > 0 && HasBalance(account); --left) {
-    Backend::Task wake = std::move(line.front());
-    line.pop_front();
-    wake();
+  const uint64_t last = last_number_;  // later ones wait for the next round
+  while (!line.empty() && line.begin()->first <= last && HasBalance(account)) {
+    line.extract(line.begin()).mapped()();
   }
   serving_ = nullptr;
   if (!line.empty()) return ServeLater(account);

@@ -5,7 +5,8 @@
 #ifndef KV739_SERVER_REDIS_QUEUES_LIMITED_CLIENTS_H_
 #define KV739_SERVER_REDIS_QUEUES_LIMITED_CLIENTS_H_
 
-#include <deque>
+#include <cstdint>
+#include <map>
 
 #include "absl/container/node_hash_map.h"
 #include "absl/strings/string_view.h"
@@ -17,6 +18,12 @@ namespace kv739::redis {
 class LimitedClients {
  public:
   using Account = server::NamespaceAccount;
+  // A place in a line. No number is used twice.
+  struct Ticket {
+    Account* account = nullptr;
+    uint64_t number = 0;
+    bool operator==(const Ticket&) const = default;
+  };
 
   explicit LimitedClients(Backend* backend) : backend_(backend) {}
 
@@ -27,7 +34,9 @@ class LimitedClients {
   }
   bool MayRun(Account* account) const;
   // Calls `wake` when it is the connection's turn. Each has at most one entry.
-  void Wait(Account* account, Backend::Task wake);
+  Ticket Wait(Account* account, Backend::Task wake);
+  // Its `wake` is not called. This does nothing if it has been.
+  void Leave(Ticket ticket);
 
  private:
   server::NamespaceAccounts& accounts() const {
@@ -40,7 +49,8 @@ class LimitedClients {
   Backend* const backend_;
   server::NamespaceAccounts::Hint hint_;
   // Each has a timer.
-  absl::node_hash_map<Account*, std::deque<Backend::Task>> lines_;
+  absl::node_hash_map<Account*, std::map<uint64_t, Backend::Task>> lines_;
+  uint64_t last_number_ = 0;
   const Account* serving_ = nullptr;
 };
 

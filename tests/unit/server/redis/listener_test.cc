@@ -192,6 +192,27 @@ TEST_F(RedisListener, LimitsConnections) {
   EXPECT_EQ(options_.counts->refused_connections, 1u);
 }
 
+TEST_F(RedisListener, FreesThePlaceOfAClientThatLeavesDuringARateLimit) {
+  kv::ClusterMap map;
+  map.namespaces = {
+      {{.name = "a", .prefix = "a/", .max_per_second = {.keys = 1}}}};
+  dispatcher_.accounts().Follow(map);
+  server::NamespaceAccounts::Hint hint;
+  dispatcher_.accounts().Find("a/", &hint)->Spend({.keys = 1'000'000'000'000});
+  options_.max_connections = 1;
+  options_.connection.pending_commands = 4;
+  Start();
+  // With more commands than it parses, the listener does not read on.
+  for (const int commands : {1, 100}) {
+    RawClient client(port_);
+    ASSERT_TRUE(client.Pings());
+    ASSERT_TRUE(client.Send(Times(commands, "INCR a/n\r\n")));
+    client.EndWrites();
+    EXPECT_EQ(client.Read(), "");
+  }
+  EXPECT_TRUE(RawClient(port_).Pings());
+}
+
 TEST_F(RedisListener, TakesAPipelineThatIsWrittenBeforeAnyReplyIsRead) {
   options_.connection.pending_commands = 4;
   options_.connection.unread_bytes = 100'000;
