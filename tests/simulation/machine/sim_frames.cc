@@ -49,7 +49,10 @@ void FrameIfLarge(World* world, kv::Result* result) {
   TransmitFrame(world, FrameType::kResults, &frame,
                 [&](absl::string_view bytes) {
                   kv::Reader in(bytes);
+                  // The frame has no group, but the checks need it.
+                  const raft::GroupId group = result->group;
                   *result = {};
+                  result->group = group;
                   return kv::ReadResult(&in, result) && in.done();
                 });
 }

@@ -160,7 +160,7 @@ TEST_F(HoldingBackTest, ManyEntriesAreSentToAll) {
   const std::set<uint64_t> few = AskFew();
   Catch();
   EXPECT_EQ(Propose(), few);
-  std::vector<Payload> many(40, MakePayload("x"));
+  std::vector<Payload> many(160, MakePayload("x"));
   ASSERT_TRUE(core->Propose(many).ok());
   EXPECT_EQ(Asked(core.Turn()).size(), 4u);
 }

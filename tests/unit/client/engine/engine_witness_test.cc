@@ -22,6 +22,7 @@ class EngineWitnessTest : public ::testing::Test {
 
   explicit EngineWitnessTest(uint32_t level = kv::kWitnessLevel) {
     map_.feature_level = level;
+    ++map_.epoch;
     engine_.LearnMap(map_);
     engine_.LearnLeader(map_.groups[0].id, map_.nodes[0].address.ToString());
     for (NodeIndex node = 0; node < 5; ++node) engine_.OnConnected(node);

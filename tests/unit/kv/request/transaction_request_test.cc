@@ -50,12 +50,13 @@ std::vector<std::string> KeysAndRoles(const Request& request) {
   return keys;
 }
 
-TEST(ForEachKey, EveryActionButThoseOfSessionsAndViewsNamesAKey) {
+TEST(ForEachKey, EveryActionButThoseOfSessionsViewsAndTermsNamesAKey) {
   for (const Action action : kActions) {
     Request request{{action, "k"}};
     request.scan = std::make_shared<ScanRequest>();
-    EXPECT_EQ(KeysAndRoles(request).empty(),
-              action == Action::kOpenSession || action == Action::kView)
+    EXPECT_EQ(KeysAndRoles(request).empty(), action == Action::kOpenSession ||
+                                                 action == Action::kView ||
+                                                 action == Action::kTerms)
         << request.row().name;
   }
 }

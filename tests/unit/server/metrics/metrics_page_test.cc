@@ -83,7 +83,13 @@ std::string FullScrape() {
     return kv::RestoreState{.standby = {.target = "point", .delay = "why"}};
   };
   parts.refused_clients = [] { return uint64_t{0}; };
-  parts.requests = std::make_shared<RequestCounts>();
+  const auto counts = std::make_shared<RequestCounts>();
+  kv::ClusterMap map;
+  map.namespaces = parts.namespaces();
+  counts->accounts.Follow(map);
+  NamespaceAccounts::Hint hint;
+  counts->accounts.Find("o/1", &hint)->Spend({3, 40});
+  parts.requests = counts;
   parts.redis = std::make_shared<RedisCounts>();
   parts.syncs = &syncs;
   MetricsOptions options;

@@ -221,6 +221,11 @@ struct FakeNode {
     counts->forwarded[label::kAppend.index()][static_cast<int>(kv::Code::kOk)] =
         6;
     counts->forwarding = 2;
+    kv::ClusterMap map;
+    map.namespaces = parts.namespaces();
+    counts->accounts.Follow(map);
+    NamespaceAccounts::Hint hint;
+    counts->accounts.Find("o/1", &hint)->Spend({3, 40});
     parts.requests = counts;
     parts.redis = std::make_shared<RedisCounts>();
     parts.syncs = &syncs;
