@@ -109,7 +109,7 @@ int Execute(kv739_client* handle, kv::Request request, int timeout_ms,
   if (!valid.ok()) return Report(OutcomeOf(*result));
   std::shared_ptr<Client> own;
   if (const int code = Enter(handle, timeout_ms, true, &own)) return code;
-  const auto done = ahead != nullptr && request.IsScan()
+  const auto done = ahead != nullptr && request.IsPaged()
                         ? ahead->Run(own.get(), request, timeout_ms)
                         : RunSync(own.get(), std::move(request), timeout_ms);
   const int code = Collect(done.get(), nullptr);

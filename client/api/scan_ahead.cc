@@ -5,6 +5,7 @@
 
 #include "client/api/handle.h"
 #include "client/runtime/now.h"
+#include "kv/request/range.h"
 
 namespace kv739::client {
 namespace {
@@ -18,12 +19,35 @@ constexpr Instant kPageAheadLifetime = 1000 * kMillisecond;
 std::shared_ptr<Operation> ScanAhead::Run(Client* client,
                                           const kv::Request& request,
                                           int timeout_ms) {
+  if (request.IsRange()) return RunRange(client, request, timeout_ms);
   std::shared_ptr<Operation> done = Take(*request.scan);
   if (done == nullptr) done = RunSync(client, kv::Request(request), timeout_ms);
   const kv::ScanPage* const page = done->result.page.get();
-  if (done->result.ok() && page->more && page->next_from.empty() &&
-      request.scan->from.empty() && pages_.size() <= window_ / 2) {
+  if (done->LastSubcode() == kv::Subcode::kOverLimit) has_met_limit_ = true;
+  if (!has_met_limit_ && done->result.ok() && page->more &&
+      page->next_from.empty() && request.scan->from.empty() &&
+      pages_.size() <= window_ / 2) {
     RequestAhead(client, request, page->next_slot, timeout_ms);
+  }
+  return done;
+}
+
+std::shared_ptr<Operation> ScanAhead::RunRange(Client* client,
+                                               kv::Request request,
+                                               int timeout_ms) {
+  if (!request.scan->counts) {
+    request.scan = std::make_shared<kv::ScanRequest>(*request.scan);
+    request.scan->max_keys = std::min(request.scan->key_limit(), range_keys_);
+  }
+  std::shared_ptr<Operation> done =
+      RunSync(client, std::move(request), timeout_ms);
+  if (!done->result.ok()) return done;
+  if (!kv::IsFast(*done->result.page)) {
+    range_keys_ = kv::kMaxScanKeys;  // a small page would cost as much
+  } else if (done->LastSubcode() == kv::Subcode::kOverLimit) {
+    has_met_limit_ = true;
+  } else if (!has_met_limit_) {
+    range_keys_ = std::min(2 * range_keys_, kv::kMaxScanKeys);
   }
   return done;
 }

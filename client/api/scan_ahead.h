@@ -3,6 +3,10 @@
 // slots fits into a page, the first pages of the next runs are requested
 // concurrently.
 //
+// Under a rate limit, reading too much at once causes a debt that outlasts the
+// next page's timeout. So the pages of a range begin small and double, and a
+// rejection ends both that growth and the reading ahead.
+//
 // A page can have been read up to a second before its turn. Not thread-safe.
 #ifndef KV739_CLIENT_API_SCAN_AHEAD_H_
 #define KV739_CLIENT_API_SCAN_AHEAD_H_
@@ -30,12 +34,15 @@ class ScanAhead {
  private:
   static constexpr size_t kFirstWindow = 8;
   static constexpr size_t kLastWindow = 64;
+  static constexpr uint32_t kFirstRangeKeys = 64;
 
   struct Page {
     std::shared_ptr<SyncOperation> operation;
     int64_t outdated_at = 0;  // an Instant
   };
 
+  std::shared_ptr<Operation> RunRange(Client* client, kv::Request request,
+                                      int timeout_ms);
   // Null if the page has to be requested now.
   std::shared_ptr<Operation> Take(const kv::ScanRequest& scan);
   void RequestAhead(Client* client, kv::Request request, uint32_t next_slot,
@@ -43,6 +50,8 @@ class ScanAhead {
 
   std::map<uint32_t, Page> pages_;  // by first slot
   size_t window_ = kFirstWindow;    // grows while pages are used in time
+  uint32_t range_keys_ = kFirstRangeKeys;
+  bool has_met_limit_ = false;
 };
 
 }  // namespace kv739::client

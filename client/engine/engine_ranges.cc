@@ -39,6 +39,9 @@ void Engine::OnPartFinished(const OperationPtr& part) {
   std::erase(range->parts, part);
   if (part->result.ok()) {
     range->server = part->server;
+    if (part->last_subcode == kv::Subcode::kOverLimit) {
+      range->last_subcode = part->last_subcode;
+    }
     range->merge->Add(std::move(*part->result.page));
   } else if (range->merge->is_scan()
                  ? part->result.code == kv::Code::kClosed

@@ -18,8 +18,6 @@ namespace kv739::kv {
 namespace {
 
 constexpr uint64_t kRangeStepWork = 1024;
-// Counting this many records of the index costs as much as listing one key.
-constexpr uint32_t kCountedKeysOfWork = 16;
 // A count reads up to this many records in place of each value of a page.
 constexpr uint32_t kCountedKeysOfValue = 256;
 

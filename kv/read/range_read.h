@@ -22,6 +22,9 @@
 
 namespace kv739::kv {
 
+// Counting this many records of the index costs as much as listing one key.
+inline constexpr uint32_t kCountedKeysOfWork = 16;
+
 class RangeRead {
  public:
   // `view` is one of `engine`. `table` is the view's, or null if it has none.

@@ -35,8 +35,15 @@ class ReplySink {
 
 // What a request has paid on admission (server/request/namespace_accounts.h).
 struct Charge {
+  enum class Kind : uint8_t {
+    kPaid,
+    kExempt,  // from a limit: it pays with its result, and causes no debt
+    kPoll,    // of a watch: the same, but it is free without events
+  };
+
   NamespaceAccount* account = nullptr;  // null: it is not counted
-  uint32_t keys = 0;
+  uint32_t keys : 24 = 0;
+  Kind kind : 8 = Kind::kPaid;
   uint32_t bytes = 0;
 };
 

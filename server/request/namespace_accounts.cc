@@ -1,10 +1,13 @@
 #include "server/request/namespace_accounts.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "kv/base/plural.h"
+#include "kv/read/range_read.h"
+#include "kv/request/feed.h"
 #include "kv/request/pacer.h"
 #include "kv/request/request_keys.h"
 #include "raft/planted.h"
@@ -37,31 +40,63 @@ bool KeepsSomethingAlive(const kv::Request& request) {
          kv::Pacer::ShareOf(request).lane == kv::Pacer::kUrgent;
 }
 
-uint32_t KeysOf(const kv::Request& request) {
-  const auto* const transaction =
-      request.body != nullptr ? request.As<kv::Transaction>() : nullptr;
-  if (transaction == nullptr) return 1;
+uint32_t KeyCountOf(const kv::Transaction& transaction) {
   uint32_t keys = 0;
-  kv::ForEachCountedKey(*transaction,
+  kv::ForEachCountedKey(transaction,
                         [&keys](absl::string_view, bool, size_t) { ++keys; });
   return std::max(keys, 1U);
 }
 
+// A tenant may be allowed to read the keys of others, who must not pay for its
+// writes.
+absl::string_view PayingKeyOf(const kv::Request& request,
+                              const kv::Transaction& transaction) {
+  for (const std::vector<kv::Step>& steps : transaction.branches) {
+    const auto write = std::ranges::find_if(steps, &kv::Step::IsWrite);
+    if (write != steps.end()) return write->key;
+  }
+  return request.key;
+}
+
+bool HasFeedEvents(const kv::Result& poll) {
+  kv::Reader in(poll.value);
+  kv::FeedAnswer answer;
+  return poll.ok() && kv::ReadFeedAnswer(&in, &answer) && !in.done();
+}
+
 }  // namespace
 
-void NamespaceAccount::Settle(kv::Usage paid, const kv::Result& result) {
+void NamespaceAccount::Settle(const Charge& charge, const kv::Result& result) {
+  const kv::Usage own{charge.keys, charge.bytes};
+  const bool has_paid = charge.kind == Charge::Kind::kPaid;
   if (result.code == kv::Code::kNotLeader ||
       result.code == kv::Code::kWrongGroup) [[unlikely]] {
-    if (has_limit()) AddToBalances(1, paid);
+    if (has_paid && has_limit()) AddToBalances(1, own);
     return;
   }
   kv::Usage returned{.bytes = result.data_bytes()};
   if (KV739_PLANTED(V7_result_is_free)) returned.bytes = 0;
-  if (result.page != nullptr) {
-    returned.keys = result.page->entries.size() + result.page->seeks;
+  if (const kv::ScanPage* const page = result.page.get()) {
+    returned.keys = page->entries.size() + page->seeks +
+                    page->count.value_or(0) / kv::kCountedKeysOfWork;
   }
-  Count(paid + returned);
-  Debit(returned);
+  if (has_paid) [[likely]] {
+    Count(own + returned);
+    Debit(returned);
+  } else if (charge.kind == Charge::Kind::kExempt || HasFeedEvents(result)) {
+    SpendWithoutDebt(own + returned);
+  }
+}
+
+void NamespaceAccount::SpendWithoutDebt(kv::Usage cost) {
+  Count(cost);
+  if (!has_limit()) return;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [bucket, amount] : {std::pair(&key_bucket_, cost.keys),
+                                       std::pair(&byte_bucket_, cost.bytes)}) {
+    bucket->balance -=
+        std::clamp(bucket->balance, 0.0, static_cast<double>(amount));
+  }
 }
 
 void NamespaceAccount::AddToBalances(double sign, kv::Usage amount) {
@@ -81,15 +116,39 @@ bool NamespaceAccount::Refill(uint64_t now_nanos) {
   return !key_bucket_.IsSpent() && !byte_bucket_.IsSpent();
 }
 
-std::string NamespaceAccount::DescribeLimit() const {
+kv::Result NamespaceAccount::Reject(const Operation& request) const {
   const std::lock_guard lock(mutex_);
   const bool by_keys = key_bucket_.IsSpent() || byte_bucket_.limit == 0;
   const char* const unit = by_keys ? "key" : "byte";
-  return absl::StrCat(
-      "namespace ", name_, " is over its limit of ",
-      kv::Counted((by_keys ? key_bucket_ : byte_bucket_).limit, unit),
-      " per second; send less, or run `kv739 namespace set ", name_, " --max-",
-      unit, "s-per-second N`");
+  kv::Result rejection = request.Rejection(
+      kv::Code::kOverloaded,
+      absl::StrCat(
+          "namespace ", name_, " is over its limit of ",
+          kv::Counted((by_keys ? key_bucket_ : byte_bucket_).limit, unit),
+          " per second; send less, or run `kv739 namespace set ", name_,
+          " --max-", unit, "s-per-second N`"));
+  rejection.subcode = kv::Subcode::kOverLimit;
+  double seconds = 0;
+  for (const Bucket& bucket : {key_bucket_, byte_bucket_}) {
+    if (!bucket.IsSpent()) continue;
+    seconds =
+        std::max(seconds, -bucket.balance / static_cast<double>(bucket.limit));
+  }
+  rejection.ttl_ms = static_cast<kv::Millis>(std::ceil(seconds * 1000));
+  return rejection;
+}
+
+// To one second of the limits, so that the page's debt does not outlast the
+// timeout of the next page. Ranges promise full pages, and so cannot be cut.
+void NamespaceAccount::CutPage(kv::Request* scan) const {
+  const auto cut = [](uint32_t most, uint64_t limit) {
+    return limit != 0 && limit < most ? static_cast<uint32_t>(limit) : most;
+  };
+  auto page = std::make_shared<kv::ScanRequest>(*scan->scan);
+  const std::lock_guard lock(mutex_);
+  page->max_keys = cut(page->key_limit(), key_bucket_.limit);
+  page->max_bytes = cut(page->byte_limit(), byte_bucket_.limit);
+  scan->scan = std::move(page);
 }
 
 void NamespaceAccount::Open(std::string name) {
@@ -194,18 +253,29 @@ std::optional<kv::Result> NamespaceAccounts::Admit(Operation* request,
                                                    uint64_t now_nanos,
                                                    Hint* hint) {
   if (!IsOfTenant(*request)) return std::nullopt;
-  NamespaceAccount* const account = Find(kv::FirstKeyOf(*request), hint);
-  if (!account->HasBalance(now_nanos) && may_reject &&
-      !KeepsSomethingAlive(*request)) [[unlikely]] {
-    account->CountLimited();
-    kv::Result rejection =
-        request->Rejection(kv::Code::kOverloaded, account->DescribeLimit());
-    rejection.subcode = kv::Subcode::kOverLimit;
-    return rejection;
+  const auto* const transaction =
+      request->body != nullptr ? request->As<kv::Transaction>() : nullptr;
+  NamespaceAccount* const account =
+      Find(transaction != nullptr ? PayingKeyOf(*request, *transaction)
+                                  : kv::FirstKeyOf(*request),
+           hint);
+  Charge charge{.account = account,
+                .keys = transaction != nullptr ? KeyCountOf(*transaction) : 1,
+                .bytes = static_cast<uint32_t>(request->bytes())};
+  if (account->has_limit()) [[unlikely]] {
+    const bool has_balance = account->Refill(now_nanos);
+    if (KeepsSomethingAlive(*request)) {
+      charge.kind = Charge::Kind::kExempt;
+    } else if (may_reject && !has_balance) {
+      account->CountLimited();
+      return account->Reject(*request);
+    } else {
+      if (may_reject && request->IsScan()) account->CutPage(request);
+      account->Debit({charge.keys, charge.bytes});
+    }
   }
-  request->charge = {account, KeysOf(*request),
-                     static_cast<uint32_t>(request->bytes())};
-  account->Debit({request->charge.keys, request->charge.bytes});
+  if (request->action == kv::Action::kWatch) charge.kind = Charge::Kind::kPoll;
+  request->charge = charge;
   return std::nullopt;
 }
 

@@ -46,9 +46,12 @@ class NamespaceAccount {
     Count(cost);
     Debit(cost);
   }
+  // The same for what no limit may reject. It takes no balance below zero,
+  // because nothing would bound that debt.
+  void SpendWithoutDebt(kv::Usage cost);
   void CountLimited() { limited_.fetch_add(1, std::memory_order_relaxed); }
   // Counts an admitted request and its result. A redirect is refunded instead.
-  void Settle(kv::Usage paid, const kv::Result& result);
+  void Settle(const Charge& charge, const kv::Result& result);
 
  private:
   friend class NamespaceAccounts;
@@ -73,7 +76,8 @@ class NamespaceAccount {
   }
   void AddToBalances(double sign, kv::Usage amount);
   bool Refill(uint64_t now_nanos);
-  std::string DescribeLimit() const;
+  kv::Result Reject(const Operation& request) const;
+  void CutPage(kv::Request* scan) const;
   void Open(std::string name);
   void SetLimits(kv::Usage limits);
   void TakeSample(uint64_t now_nanos);
@@ -122,9 +126,10 @@ class NamespaceAccounts {
   // The account lives as long as this object, even if its namespace is removed.
   NamespaceAccount* Find(absl::string_view key, Hint* hint);
 
-  // Returns the rejection if the request's namespace is over a limit.
-  // Otherwise the request pays, and whoever answers it calls SettleCharge().
-  // Without `may_reject` it is only counted.
+  // Returns the rejection if the request's namespace is over a limit, with the
+  // time until the debt is paid as its `ttl_ms`. Otherwise the request pays,
+  // a scan's page may be cut, and whoever answers it calls SettleCharge().
+  // Without `may_reject` it only pays.
   std::optional<kv::Result> Admit(Operation* request, bool may_reject,
                                   uint64_t now_nanos, Hint* hint);
 
@@ -148,7 +153,7 @@ class NamespaceAccounts {
 // With the result of a request, before it is sent.
 inline void SettleCharge(const Charge& charge, const kv::Result& result) {
   if (charge.account == nullptr) return;
-  charge.account->Settle({charge.keys, charge.bytes}, result);
+  charge.account->Settle(charge, result);
 }
 
 }  // namespace kv739::server

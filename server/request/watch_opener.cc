@@ -1,5 +1,6 @@
 #include "server/request/watch_opener.h"
 
+#include <atomic>
 #include <string>
 #include <utility>
 
@@ -11,10 +12,16 @@ namespace {
 struct WatchOwner {
   const Dispatcher* dispatcher;
   Sender sender;
+  // A rate limit can reject only the first page of the listing.
+  mutable std::atomic<bool> has_begun_listing = false;
 
-  Sender Authenticated() const {
+  Sender SenderOf(const kv::Request& request) const {
     Sender current = sender;
     dispatcher->Authenticate(&current);
+    if (request.IsScan() && has_begun_listing.exchange(true) &&
+        current.billing == Billing::kLimited) {
+      current.billing = Billing::kCounted;
+    }
     return current;
   }
 };
@@ -28,6 +35,9 @@ class WatchCaller final : public ForwardedCaller {
   void Deliver(kv::Result result) override {
     const std::shared_ptr<const WatchOwner> owner = owner_.lock();
     if (owner == nullptr) return;
+    if (result.subcode == kv::Subcode::kOverLimit) {
+      owner->has_begun_listing = false;
+    }
     // The credentials may have been withdrawn while the request waited.
     const absl::Status known =
         owner->dispatcher->access().CheckKnown(owner->sender.requester.caller);
@@ -52,13 +62,14 @@ class WatchCaller final : public ForwardedCaller {
 
 kv::Watch::Execute WatchExecutor(const Dispatcher* dispatcher, Sender sender) {
   sender.watches = true;
-  return [owner = std::make_shared<const WatchOwner>(
-              WatchOwner{dispatcher, std::move(sender)})](
+  return [owner = std::make_shared<const WatchOwner>(dispatcher,
+                                                     std::move(sender))](
              kv::Request request, absl::AnyInvocable<void(kv::Result)> done) {
     const absl::Duration timeout =
         kDefaultPatience + absl::Milliseconds(request.wait_ms);
+    const Sender current = owner->SenderOf(request);
     owner->dispatcher->Execute(
-        owner->Authenticated(), Operation{std::move(request)},
+        current, Operation{std::move(request)},
         std::make_shared<WatchCaller>(owner, std::move(done)), timeout);
   };
 }

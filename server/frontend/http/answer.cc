@@ -143,7 +143,15 @@ absl::string_view FailureWord(kv::Code code, kv::Subcode subcode) {
 
 http::Response Failure(const kv::Result& result) {
   const FailureKind kind = KindOf(result.code, result.subcode);
-  return http::Error(kind.status, kind.word, result.message, kind.next);
+  http::Response response =
+      http::Error(kind.status, kind.word, result.message, kind.next);
+  if (result.subcode == kv::Subcode::kOverLimit && result.ttl_ms > 0) {
+    for (auto& [name, value] : response.headers) {
+      if (name != "Retry-After") continue;
+      value = absl::StrCat((result.ttl_ms + 999) / 1000);
+    }
+  }
+  return response;
 }
 
 }  // namespace kv739::http_frontend

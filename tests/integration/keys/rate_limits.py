@@ -82,7 +82,7 @@ class RateLimits(single_server.Case):
             wait_for("a rejection",
                      lambda: self.http("PUT", "/v1/kv/batch/big", "v" * 1000, n)[0] == 429)
         said = "namespace batch is over its limit of 1 byte per second"
-        self.assertRegex(self.http("GET", "/v1/kv/batch/00")[1], f"(?s)Retry-After: 1.*{said}")
+        self.assertRegex(self.http("GET", "/v1/kv/batch/00")[1], f"(?s)Retry-After: .*{said}")
         self.assertEqual(self.http("PUT", "/v1/kv/other", "v")[0], 201)
         waiting = self.redis("GET batch/00")
         self.assertEqual(self.redis("EXPIRE batch/01 600").recv(99), b":1\r\n")

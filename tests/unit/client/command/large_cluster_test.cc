@@ -102,6 +102,25 @@ TEST_F(LargeClusterTest, ReadingAheadRestartsAfterUnusablePages) {
   EXPECT_EQ(requests_after_a_scan() - before - per_scan, kPages);
 }
 
+TEST_F(LargeClusterTest, AScanDoesNotReadAheadUnderARateLimit) {
+  List(0, /*reads_ahead=*/false);  // with redirects to leaders
+  const size_t warmup = cluster_.seen().size();
+  const std::vector<std::string> expected = List(0, /*reads_ahead=*/false);
+  const size_t per_scan = cluster_.seen().size() - warmup;
+
+  cluster_.SetScript([pages = 0](const auto& /*seen*/) mutable {
+    if (++pages > 1) return Reaction{};
+    return Reaction{Reaction::kError, kv::Failure(kv::Code::kOverloaded, "",
+                                                  kv::Subcode::kOverLimit)};
+  });
+  kv::KeyWalk walk(kv::KeyWalk::Kind::kCount, Scan());
+  client::ScanAhead ahead;
+  ASSERT_EQ(AdvanceWalk(client_, kTimeoutMs, &walk, nullptr, &ahead), KV739_OK);
+  // Replies keep their order, so a whole scan awaits all earlier requests.
+  EXPECT_EQ(List(0, /*reads_ahead=*/false), expected);
+  EXPECT_EQ(cluster_.seen().size(), warmup + 2 * per_scan + 2);
+}
+
 TEST_F(LargeClusterTest, ReadingAheadKeepsTheLimit) {
   const std::vector<std::string> all = List(60, /*reads_ahead=*/false);
   for (std::ptrdiff_t limit = 1; limit <= 30; ++limit) {

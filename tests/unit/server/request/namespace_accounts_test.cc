@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/request/feed.h"
 #include "kv/request/frames.h"
 #include "kv/request/range.h"
 #include "kv/request/transaction.h"
@@ -35,6 +36,7 @@ class Accounts : public ::testing::Test {
   Accounts() {
     dispatcher_.Start([this](std::vector<Operation> operations) {
       SettleCharge(operations.at(0).charge, result_);
+      scan_ = operations.at(0).scan;
     });
     map_.namespaces = {{{.name = "a", .prefix = "a/"}},
                        {{.name = "b", .prefix = "b/"}}};
@@ -72,6 +74,7 @@ class Accounts : public ::testing::Test {
   uint64_t now_ = 1000 * kMilli;
   kv::Result result_;
   std::optional<kv::Result> rejection_;
+  std::shared_ptr<const kv::ScanRequest> scan_;  // as it was last admitted
 };
 
 TEST_F(Accounts, ARequestCostsItsKeysAndBytesInBothDirections) {
@@ -93,6 +96,41 @@ TEST_F(Accounts, TheFirstKeyOfATransactionPaysForAll) {
   Send(request);
   EXPECT_EQ(Of("a").total.keys, 3u);
   EXPECT_EQ(Of("b").total.keys, 0u);
+}
+
+TEST_F(Accounts, AKeyThatIsOnlyReadDoesNotPayForWrites) {
+  for (const kv::Branch branch : kv::kBranches) {
+    kv::Transaction mixed;
+    mixed.branches[kv::kThen] = {{Action::kGet, "a/1"}};
+    mixed.branches[branch].push_back({Action::kPut, "b/1"});
+    kv::Request request{{Action::kTransaction, "a/1"}};
+    request.SetBody(mixed);
+    Send(request);
+  }
+  EXPECT_EQ(Of("a").total.keys, 0u);
+  EXPECT_EQ(Of("b").total.keys, 2u + 1);
+}
+
+TEST_F(Accounts, ACountCostsTheKeysThatItHasCounted) {
+  kv::Result counted;
+  counted.page = std::make_shared<kv::ScanPage>();
+  counted.page->count = 16'000;
+  Send(kv::RangeRequest({.from = "a/x", .counts = true}), counted);
+  EXPECT_EQ(Of("a").total.keys, 1u + 1000);
+}
+
+TEST_F(Accounts, AScansPageIsCutToOneSecondOfTheLimit) {
+  const kv::Request scan = kv::ScanPageRequest({.prefix = "a/"});
+  Send(scan);
+  EXPECT_EQ(scan_->key_limit(), kv::kMaxScanKeys);
+  Limit({.keys = 64, .bytes = 5000});
+  Send(scan);
+  EXPECT_EQ(scan_->key_limit(), 64u);
+  EXPECT_EQ(scan_->byte_limit(), 5000u);
+  Send(kv::ScanPageRequest({.prefix = "a/", .max_keys = 3}));
+  EXPECT_EQ(scan_->key_limit(), 3u);
+  Send(kv::RangeRequest({.from = "a/"}));
+  EXPECT_EQ(scan_->key_limit(), kv::kMaxScanKeys);
 }
 
 TEST_F(Accounts, APageCostsTheSlotsThatItsLeaderHasSearched) {
@@ -132,6 +170,7 @@ TEST_F(Accounts, LaterRequestsPayForALargeResult) {
   EXPECT_EQ(rejection_->subcode, kv::Subcode::kOverLimit);
   EXPECT_THAT(rejection_->message,
               HasSubstr("namespace a is over its limit of 1000 bytes"));
+  EXPECT_NEAR(static_cast<double>(rejection_->ttl_ms), 103, 1);
   now_ += 200 * kMilli;
   EXPECT_TRUE(Send(Get("a/1")));
 }
@@ -169,7 +208,35 @@ TEST_F(Accounts, ALockOutlastsTenMinutesOfDebt) {
     ASSERT_TRUE(Send({{Action::kWatch, "a/"}}));
     ASSERT_TRUE(Send(release));
   }
-  EXPECT_EQ(Of("a").total.keys, 1u + 4 * 600);
+  EXPECT_EQ(Of("a").total.keys, 1u + 3 * 600);
+}
+
+TEST_F(Accounts, ExemptRequestsNeitherCauseNorPayADebt) {
+  Limit({.keys = 10, .bytes = 1000});
+  const kv::Request touch{{Action::kTouch, "a/lock"}};
+  for (int n = 0; n < 500; ++n) ASSERT_TRUE(Send(touch, ValueOf(100)));
+  EXPECT_EQ(Of("a").total.keys, 500u);
+  EXPECT_FALSE(Send(Get("a/1")));
+  now_ += kMilli;
+  EXPECT_TRUE(Send(Get("a/1")));
+  for (int n = 0; n < 500; ++n) {
+    ASSERT_TRUE(Send(touch, kv::Failure(kv::Code::kNotLeader, "")));
+  }
+  EXPECT_FALSE(Send(Get("a/1")));
+}
+
+TEST_F(Accounts, OnlyAPollWithEventsIsCounted) {
+  Limit({.keys = 1});
+  kv::Result polled;
+  kv::AppendFeedAnswer({.map_epoch = 1, .serial = 9}, &polled.value);
+  for (int n = 0; n < 30; ++n) Send({{Action::kWatch, "a/"}}, polled);
+  EXPECT_EQ(Of("a").total.keys, 0u);
+  EXPECT_TRUE(Send(Get("a/1")));
+  std::string event;
+  kv::AppendFeedEvent({.key = "a/1"}, &event);
+  kv::AppendAnsweredEvent(9, event, &polled.value);
+  Send({{Action::kWatch, "a/"}}, polled);
+  EXPECT_EQ(Of("a").total.keys, 2u);
 }
 
 TEST_F(Accounts, BackupsAndRestoresAreNotCounted) {

@@ -6,8 +6,11 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "kv/request/range.h"
 #include "kv/watch/cursor.h"
+#include "server/frontend/http/answer.h"
 #include "server/frontend/http/watch/event_stream.h"
 #include "server/frontend/http/watch/long_poll.h"
 #include "server/request/watch_opener.h"
@@ -120,6 +123,38 @@ TEST_F(ServerWatchTest, RequestsOfAnEndedWatchAreAbandoned) {
   EXPECT_TRUE(calls_.at(0).caller->IsAwaited());
   stream = nullptr;
   EXPECT_FALSE(calls_.at(0).caller->IsAwaited());
+}
+
+TEST_F(ServerWatchTest, ALimitRejectsOnlyTheFirstPageOfAListing) {
+  map_->namespaces = {
+      {{.name = "a", .prefix = "a/", .max_per_second = {.keys = 1}}}};
+  dispatcher_.accounts().Follow(*map_);
+  const auto open = [this] {
+    return server::WatchExecutor(
+        &dispatcher_, {.requester = {access_->OfToken("secret").value()}});
+  };
+  const kv::Request page = kv::ScanPageRequest({.prefix = "a/"});
+  std::vector<kv::Result> rejections;
+  const auto note = [&rejections](kv::Result result) {
+    rejections.push_back(std::move(result));
+  };
+  auto admitted = open();
+  admitted(page, note);
+  server::NamespaceAccounts::Hint hint;
+  dispatcher_.accounts().Find("a/", &hint)->Spend({.keys = 5000});
+  admitted(page, note);
+  EXPECT_EQ(calls_.size(), 2u);
+
+  auto late = open();
+  late(page, note);
+  late(page, note);
+  EXPECT_EQ(calls_.size(), 2u);
+  ASSERT_EQ(rejections.size(), 2u);
+  const http::Response response = Failure(rejections.back());
+  EXPECT_EQ(response.status, 429);
+  EXPECT_THAT(response.headers,
+              ::testing::Contains(::testing::Pair(
+                  "Retry-After", ::testing::MatchesRegex("[45][0-9]{3}"))));
 }
 
 kv::Result AnswerOfTwoGroups(absl::string_view key, absl::string_view value) {
