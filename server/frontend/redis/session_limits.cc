@@ -25,7 +25,11 @@ bool Session::Pay(Pending& next) {
   server::NamespaceAccount* const account = limited.AccountOf(cost.key);
   if (limited.MayRun(account) || command->Has(Command::kRenews) ||
       next.is_overdue) {
-    account->Spend(cost.usage);
+    if (command->Has(Command::kRenews)) {
+      account->SpendWithoutDebt(cost.usage);
+    } else {
+      account->Spend(cost.usage);
+    }
     next.account = account;
     return true;
   }
