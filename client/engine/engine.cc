@@ -213,7 +213,7 @@ bool Engine::Settle(const OperationPtr& operation) {
 
 // Sends to the member that is believed to lead.
 void Engine::Send(const OperationPtr& operation) {
-  if (!operation->questions.empty()) ForgetWitnesses(operation.get());
+  if (operation->tried) ForgetWitnesses(operation.get());
   if (operation->merge != nullptr) return BeginRound(operation);
   if (operation->request.action == kv::Action::kOpenSession) {
     if (operation->for_engine && AbandonOpening(operation)) return;
