@@ -25,8 +25,15 @@ constexpr Instant kWitnessPause = 1000 * kMillisecond;
 // A report is late after twice the time of the leader's answer and this much.
 // A witness that is so far away saves little over the leader's own round.
 constexpr Instant kReportSlack = 2 * kMillisecond;
+// Once a late report has arrived, its pause is at most this multiple of its
+// time, because a busy host delays some reports by a few milliseconds.
+constexpr Instant kPausePerLateReport = 16;
 // The pause doubles with each late report in a row, up to this many times.
 constexpr int kMaxPauseDoublings = 8;
+
+Instant Doubled(Instant pause, int late_reports) {
+  return pause << std::clamp(late_reports - 1, 0, kMaxPauseDoublings);
+}
 
 }  // namespace
 
@@ -44,6 +51,7 @@ struct Question : Operation {
   kv::TermQuestion asked;
   kv::TermReport report;
   Instant sent_at = kNever;
+  bool is_late = false;                // and has paused its witness
   std::vector<uint64_t> waiting_tags;  // of gets that the leader has answered
 };
 
@@ -146,6 +154,10 @@ void Engine::EndQuestion(const OperationPtr& operation) {
         witness.usual_time == 0
             ? now_ - question.sent_at
             : (3 * witness.usual_time + now_ - question.sent_at) / 4;
+  } else if (question.is_late) {
+    const Instant pause = kPausePerLateReport * (now_ - question.sent_at);
+    witness.paused_until = std::min(
+        witness.paused_until, now_ + Doubled(pause, witness.late_reports));
   }
   for (const uint64_t tag : std::exchange(question.waiting_tags, {})) {
     const auto attempt = attempts_.find(tag);
@@ -213,8 +225,8 @@ void Engine::AskLeaderToConfirm(const OperationPtr& get) {
     Witness& witness = QueueOf(question->node).witness;
     if (question->phase == Phase::kDone || now_ < witness.paused_until)
       continue;
-    const int doublings = std::min(witness.late_reports++, kMaxPauseDoublings);
-    witness.PauseUntil(now_ + (kWitnessPause << doublings));
+    question->is_late = true;
+    witness.PauseUntil(now_ + Doubled(kWitnessPause, ++witness.late_reports));
   }
   DropAttempts(get);
   get->doubt = 0;

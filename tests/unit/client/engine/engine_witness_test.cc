@@ -200,6 +200,20 @@ TEST_F(EngineWitnessTest, AWitnessThatHasStalledOnceIsAskedAgain) {
   EXPECT_THAT(Asked(), ::testing::ElementsAre(1, 2));
 }
 
+TEST_F(EngineWitnessTest, AReportThatIsALittleLateCausesAShortPause) {
+  const Get get = Send();
+  Answer();
+  Report(1);
+  const auto delayed = questions_;
+  Pass(4 * kMillisecond);
+  ExpectOrdinaryGet(get);
+  questions_ = delayed;
+  Report(2);
+  Pass(100 * kMillisecond);
+  Send();
+  EXPECT_THAT(Asked(), ::testing::ElementsAre(1, 2));
+}
+
 TEST_F(EngineWitnessTest, FarWitnessesDelayFewGetsAndNoneForLong) {
   int delayed = 0;
   for (int n = 0; n < 300; ++n) {
