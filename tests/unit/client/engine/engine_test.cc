@@ -729,6 +729,21 @@ TEST_F(EngineTest, ARejectedRetryLeavesTheFirstAttemptUnknown) {
   EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
 }
 
+TEST_F(EngineTest, ARetryOverARateLimitLeavesTheFirstAttemptUnknown) {
+  Sent first;
+  const auto put = SentPut(&first);
+  engine_.OnBroken(first.node, "reset", now_);
+  for (int ms = 0; ms < 5100; ms += 10) {
+    for (const Sent& again : Take()) {
+      kv::Result rejection = BacklogIsFull(again);
+      rejection.subcode = kv::Subcode::kOverLimit;
+      Deliver(again, rejection);
+    }
+    Advance(10 * kMillisecond);
+  }
+  EXPECT_EQ(CodeOf(put), KV739_E_UNKNOWN);
+}
+
 // The leader commits 100 writes in a second.
 TEST_F(EngineTest, ABurstUsesItsTimeoutButOverloadIsRejectedAtOnce) {
   Sent sent;
