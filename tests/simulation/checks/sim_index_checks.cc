@@ -95,13 +95,17 @@ std::map<std::string, kv::Usage> ModelUsage(const Model& model,
     const kv::StateMachine* const state = model.StateOf(group.id);
     if (state == nullptr) continue;
     for (const auto& [key, value] : ValuesOf(*state->NewView(), group.id)) {
-      const kv::Namespace* const one = kv::FindByPrefix(map.namespaces, key);
-      if (one == nullptr ||
+      const kv::Namespace* const one =
+          kv::FindByPrefix(map.namespaces, kv::OwnerOfKey(key));
+      if (one == nullptr || kv::IsTransientKey(key) ||
           map.OwnerOf(kv::SlotOf(map.slot_function, key)) != group.id) {
         continue;
       }
+      // A collection's pages add their bytes, but no keys.
       usage[one->name] =
-          usage[one->name] + kv::Usage{1, key.size() + value.size};
+          usage[one->name] + (kv::IsPageKey(key)
+                                  ? kv::Usage{0, value.size}
+                                  : kv::Usage{1, key.size() + value.size});
     }
   }
   return usage;
