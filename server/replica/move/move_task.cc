@@ -201,13 +201,16 @@ class MoveTask final : public ReplicaTask, public WriteGate {
   }
 
   void Propose(kv::SlotChange change) {
+    const auto* page = std::get_if<kv::ImportPage>(&change);
+    // Until it is ready, a new leader may add a downtime to all served slots.
+    // The clocks of these slots already include their source's.
+    if (page != nullptr && page->cutover && !context_.ready()) return;
     SetTime(&change);
     const auto at =
         context_.Propose(kv::Op::kSlots, kv::EncodeSlotChange(change));
     if (!at.ok()) return;  // tried again at the next tick
     mover_.Proposed(at->index);
     Wake();  // more pages may be waiting
-    const auto* page = std::get_if<kv::ImportPage>(&change);
     if (page != nullptr &&
         !KV739_PLANTED(T8_first_expiry_of_a_move_is_missed) &&
         std::ranges::any_of(page->records, [](const kv::SlotRecord& record) {
