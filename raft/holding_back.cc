@@ -6,8 +6,8 @@
 // sync there and another wake-up here, however few entries it brings. So unless
 // that makes commits clearly slower (raft/thrift.h), a leader sends at once to
 // as many followers as a majority needs, to those who have acknowledged fastest
-// lately. The others get what has gathered at the next tick, or when it is many
-// entries. So the groups of a server send those messages together.
+// recently. The others get their entries at the next tick, or once many are
+// waiting. So the groups of a server send those messages together.
 //
 // Nothing that is safe depends on who is asked when. What a commit may lose is
 // time: if a prompt follower does not answer, the others are asked after

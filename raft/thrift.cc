@@ -7,7 +7,7 @@ namespace {
 
 // Of moving averages: the weight of the last value is one in so many.
 constexpr uint64_t kMemory = 8;
-// All followers are asked if that saves one part in so many of the time.
+// All followers are asked if that saves this fraction of the time: 1/5.
 constexpr uint64_t kClearlyFaster = 5;
 
 void AddTo(uint64_t* average, uint64_t value) {

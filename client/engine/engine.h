@@ -249,7 +249,7 @@ class Engine {
     Instant paused_until = 0;
     int late_reports = 0;  // in a row
 
-    // It is not asked until then, and its time is measured anew afterwards.
+    // It is not asked until then, and its time is measured again afterwards.
     void PauseUntil(Instant end) {
       paused_until = std::max(paused_until, end);
       usual_time = 0;

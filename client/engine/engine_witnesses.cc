@@ -17,8 +17,8 @@
 namespace kv739::client {
 namespace {
 
-// With more operations in flight, one round of the leader serves so many gets
-// that it costs less than their reports.
+// With more operations in flight, one round of the leader costs less than the
+// reports of all the gets that it serves.
 constexpr size_t kMaxPendingWithWitnesses = 128;
 // The pause after a witness has failed, or a leader has confirmed a get itself.
 constexpr Instant kWitnessPause = 1000 * kMillisecond;

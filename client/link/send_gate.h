@@ -10,11 +10,11 @@
 
 namespace kv739::client {
 
-// So many messages may be out without any answer since, or one when the
+// The limits on unanswered messages. Only one may be unanswered when the
 // client has this many operations in flight at all servers together; more
 // operations wait for an answer, or for the next tick, and then travel
 // together. Few callers get their messages out at once; of many, one message is
-// under way and the next gathers, so that batches are larger and cost the
+// in flight and the next gathers, so that batches are larger and cost the
 // servers less for each. With kLargeMessage gathered it is large enough, and
 // goes while servers work on the one before. Writes wait for disks: a crowd of
 // them is larger.

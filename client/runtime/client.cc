@@ -517,7 +517,7 @@ void Client::Tick() {
     engine_.Tick(Now());
     FireTimers(ticked_);
     effects = TakeEffects();
-    // A woken caller may not get a processor for long.
+    // A woken caller may have to wait long for a core.
     if (gathers_) effects.send = EndGathering();
   }
   Perform(std::move(effects));

@@ -8,7 +8,7 @@
 // links' flags; it is never held while bytes are built, sent or received, or
 // while a callback runs.
 //
-// Many blocking callers get their answers together, and then need a processor
+// Many blocking callers get their answers together, and then need a core
 // one after the other. Their next requests gather until the last of them has
 // run, so that each server gets one message instead of many.
 //

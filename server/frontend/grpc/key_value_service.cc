@@ -166,7 +166,7 @@ class KeyValueCall final : public DataCall<Request, Response>,
     OpPass pass(&this->shared()->gate);
     if (!pass) return;
     if (may_forward_ && IsForOthers(reply)) {
-      // That of the session, if it has one, whoever has the key.
+      // A write with a session goes to that session's group, not the key's.
       kept.group = reply.group;
       return Forward(Operation{std::move(kept)});
     }

@@ -4,7 +4,7 @@
 //
 // A unary call that another server has to answer is forwarded if it asks for
 // that: at once if that leader is known, and otherwise when the handler has
-// refused it. Streams always get redirects: whoever forwards uses one, so no
+// refused it. Streams always get redirects: servers forward over them, so no
 // operation is forwarded twice. Ranges are in range_calls.h.
 //
 // Threads: everything in the loop's thread, but Start() before it runs and
