@@ -56,10 +56,14 @@ void Core::PeerGone(NodeId peer) {
   if (auto* leader = std::get_if<Leader>(&role_)) {
     if (Progress* known = leader->Find(peer)) known->Left();
   }
-  // A leader that has resigned may now be the only one that can win.
-  if (election_timeout_ >= 2 * options_.election_timeout_ticks &&
-      configuration().IsVoter(peer))
-    ResetElectionTimer();
+  // A leader that has resigned may now be the only one that can win. It still
+  // lets the others try first, because it may have closed the connection
+  // itself.
+  if (configuration().IsVoter(peer)) {
+    election_timeout_ = std::min<uint64_t>(
+        election_timeout_,
+        election_elapsed_ + 3 * uint64_t{options_.election_timeout_ticks});
+  }
   auto* follower = std::get_if<Follower>(&role_);
   if (follower == nullptr || follower->leader != peer || !peer) return;
   if (LeasesKept() && !KV739_PLANTED(R4_promise_ends_with_the_connection)) {

@@ -97,10 +97,11 @@ TEST_F(HealthTest, ALeaderThatHasResignedCampaignsLast) {
   EXPECT_FALSE(core_.Ticks(2 * core_.options.election_timeout_ticks).empty());
 }
 
-TEST_F(HealthTest, ALeaderThatHasResignedCampaignsIfAVoterIsGone) {
+TEST_F(HealthTest, ALeaderThatHasResignedCampaignsNextIfAVoterIsGone) {
   core_->Resign();
   core_->PeerGone(NodeId(3));
-  EXPECT_FALSE(core_.Ticks(2 * core_.options.election_timeout_ticks).empty());
+  EXPECT_TRUE(core_.Ticks(2 * core_.options.election_timeout_ticks).empty());
+  EXPECT_FALSE(core_.Ticks(core_.options.election_timeout_ticks).empty());
 }
 
 TEST_F(HealthTest, ALeadersDiskIsSlowIfAMajorityIsFaster) {
