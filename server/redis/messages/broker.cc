@@ -198,6 +198,7 @@ std::optional<Subscriptions::Counts> Broker::CountsFor(const Query& query) {
   if (query.kills()) {
     for (const std::shared_ptr<LongScript>& script : scripts_) {
       if (!query.names.empty() && query.names[0] != script->user) continue;
+      if (script->is_deposed()) continue;
       if (script->End(LongScript::kKilled)) ++counts[""];
     }
     return counts;

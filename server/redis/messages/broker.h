@@ -10,6 +10,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -39,6 +40,8 @@ struct LongScript {
   }
 
   std::string user;
+  // Whether this copy is a former leader's, which no kill may be spent on.
+  std::function<bool()> is_deposed;
   std::atomic<State> state = kRunning;
 };
 

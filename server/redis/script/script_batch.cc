@@ -113,15 +113,17 @@ class ScriptBatch {
     const absl::Duration now = pass_.backend->MonotonicTime();
     began_ = std::min(began_, now);
     if (now - began_ < kShortScriptTime) return true;
-    const auto& leads = pass_.options->leads;
-    evaluation_.deposed |=
-        terms.has_receipts && leads && !leads(*terms.led_here);
+    const auto is_deposed = [leads = pass_.options->leads, terms] {
+      return terms.has_receipts && leads && !leads(*terms.led_here);
+    };
+    evaluation_.deposed |= is_deposed();
     if (evaluation_.deposed) return false;
     if (long_ != nullptr) return long_->state != LongScript::kKilled;
     if (now - began_ + terms.age < kLongScriptTime) return true;
     const server::Requester& client = job()->identity->sender.requester;
     long_ = std::make_shared<LongScript>();
     long_->user = UserOf(*job()->identity);
+    long_->is_deposed = is_deposed;
     const std::string line = absl::StrCat(
         NameOf(*job(), scripts_), " of the client ", client.from,
         client.caller != nullptr ? " (" + client.caller->name + ")" : "",
