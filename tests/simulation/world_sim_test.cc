@@ -146,6 +146,22 @@ TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverAlthoughProbesSucceed) {
   EXPECT_GT(Run(options).sick_checks, 0u);
 }
 
+// The majority needs that follower, whose pause had grown to ten seconds.
+TEST_F(WorldTest, AFollowerFetchesItsSnapshotAsSoonAsItsDiskHasRoom) {
+  const Result result = Simulate({.seed = 136000394, .seconds = 60});
+  EXPECT_EQ(result.failure, "");
+  EXPECT_GT(result.writes_on_full_disks, 0u);
+}
+
+TEST_F(WorldTest, AMovedSlotDoesNotGetTheDowntimeOfTwoGroups) {
+  Options options{.seed = 48, .seconds = 60};
+  options.without.set();
+  for (const Fault fault : {Fault::kExpiry, Fault::kShuttle, Fault::kKillAll}) {
+    options.with.set(static_cast<size_t>(fault));
+  }
+  EXPECT_GT(Run(options).moves_taken, 0u);
+}
+
 TEST_F(WorldTest, RateLimitsChangeDuringFaults) {
   Options options{.seed = 1, .seconds = 16};
   options.without.set();

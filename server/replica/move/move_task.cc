@@ -204,7 +204,10 @@ class MoveTask final : public ReplicaTask, public WriteGate {
     const auto* page = std::get_if<kv::ImportPage>(&change);
     // Until it is ready, a new leader may add a downtime to all served slots.
     // The clocks of these slots already include their source's.
-    if (page != nullptr && page->cutover && !context_.ready()) return;
+    if (page != nullptr && page->cutover && !context_.ready() &&
+        !KV739_PLANTED(T2_slots_arrive_before_the_downtime)) {
+      return;
+    }
     SetTime(&change);
     const auto at =
         context_.Propose(kv::Op::kSlots, kv::EncodeSlotChange(change));

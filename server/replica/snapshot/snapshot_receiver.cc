@@ -297,6 +297,17 @@ void SnapshotReceiver::Tick(uint64_t now) {
   OpenStream(now);
 }
 
+void SnapshotReceiver::WatchDisk(bool is_full) {
+  const bool was_full = std::exchange(disk_was_full_, is_full);
+  if (is_full) return;
+  if (state_ == State::kIdle) blocked_since_.reset();
+  if (state_ == State::kPausing && was_full &&
+      !KV739_PLANTED(D7_snapshot_pause_outlasts_a_full_disk)) {
+    resume_at_ = 0;
+    pause_ = kFirstPauseNanos;
+  }
+}
+
 void SnapshotReceiver::WatchSender(const NodePulse& nodes, uint64_t now) {
   if (state_ != State::kFetching || replace_ || !latest_ ||
       latest_->from == sender_ || !nodes.IsSilent(sender_) ||

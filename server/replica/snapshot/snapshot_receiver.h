@@ -121,10 +121,9 @@ class SnapshotReceiver {
   // did so kOldCopyPatienceNanos ago. A few applied entries do not restart that
   // time, because a follower at its floor would creep behind for minutes.
   bool blocked_by_old_copy() const { return blocked_by_old_copy_; }
-  // It restarts when the replica needs no snapshot and the disk is not full.
-  void OnDiskHasRoom() {
-    if (state_ == State::kIdle) blocked_since_.reset();
-  }
+  // At every tick. That time restarts when the replica needs no snapshot and
+  // the disk is not full. A pause ends when a full disk has room again.
+  void WatchDisk(bool is_full);
   // All of it is here, and it is time to put it in place.
   bool ready(uint64_t now) const {
     return state_ == State::kComplete && now >= resume_at_;
@@ -167,6 +166,7 @@ class SnapshotReceiver {
   SnapshotCounts counts_;
   std::optional<uint64_t> blocked_since_;
   bool blocked_by_old_copy_ = false;
+  bool disk_was_full_ = false;  // at the last tick
   std::string no_space_;  // the error, while IncomingSnapshot::lacks_space
 };
 

@@ -60,7 +60,7 @@ absl::Status ReplicaSnapshots::Advance(Turn& turn) {
 void ReplicaSnapshots::Tick(Turn& turn) {
   raft::Core* core = replica_->core_.get();
   const uint64_t now = turn.now_nanos;
-  if (!turn.disk_low) receiver_.OnDiskHasRoom();
+  receiver_.WatchDisk(turn.disk_low);
   if (receiver_.blocked_by_old_copy()) DiscardOldCopy();
   if (discarding_) return;
   if (!fault_.out) compaction_.Tick(now, *core, turn.disk_low);

@@ -291,6 +291,17 @@ TEST_F(EngineCompaction, DeletesFilesWhenAStepCannotBeCut) {
   ExpectCompactedTo(kKeys / 2);
 }
 
+TEST_F(EngineCompaction, DeletesFilesWhenNoStepHasSpace) {
+  ASSERT_TRUE(disk_->FillUpTo(16 * kMiB).ok());
+  ExpectCompactedTo(kKeys);
+  Write([](Batch* batch) { batch->DeleteRange(Slot(0), Slot(kSlots / 2)); });
+  const uint64_t free_before = FreeBytes();
+  space_->Owe(1024 * kMiB);
+  EXPECT_TRUE(absl::IsResourceExhausted(engine_->Compact()));
+  EXPECT_GT(FreeBytes(), free_before + 10 * kMiB);
+  EXPECT_EQ(CountKeys(*engine_->NewView()), kKeys / 2);
+}
+
 TEST_F(EngineCompaction, KeepsARemovedGroupOnlyWhileAViewNeedsIt) {
   std::unique_ptr<View> view = engine_->NewView();
   ASSERT_TRUE(engine_->NewIngestion(Slot(16), "z", disk_->path() + "/in")
