@@ -208,6 +208,10 @@ struct Profile {
     return has(Fault::kKeyIndex) && (!mixed_key_index || server % 2 == 0);
   }
   bool has(Fault fault) const { return faults[static_cast<size_t>(fault)]; }
+  // The key index is drawn like a fault, but is only a setting.
+  size_t CountFaults() const {
+    return faults.count() - (has(Fault::kKeyIndex) ? 1 : 0);
+  }
   uint32_t first_group_size() const {
     return has(Fault::kGroupsOfThree) ? 3 : 5;
   }

@@ -21,7 +21,7 @@ constexpr uint64_t kHandoverNanos = 13 * kSecond;
 
 bool Health::Alone() const {
   const Profile& p = world_->profile();
-  return p.faults.count() == 1 &&
+  return p.CountFaults() == 1 &&
          (p.has(Fault::kRefusedConnections) || p.has(Fault::kLimitedLink) ||
           p.has(Fault::kSlowSyncs) || p.has(Fault::kSickServer));
 }
@@ -110,7 +110,7 @@ void Health::CheckHandedOver(const SimServer& server) {
 
 void Health::OnObstacle(const SimServer& server) {
   handed_over_.insert(server.index());
-  if (!Alone() && world_->profile().faults.any()) return;
+  if (!Alone() && world_->profile().CountFaults() > 0) return;
   if (obstacles_.contains(server.index()) ||
       sickness_.MayHandOver(server.index()))
     return;

@@ -59,7 +59,7 @@ void Zones::CutOff(const std::string& zone, bool cut) {
 void Zones::CheckLeaders(const kv::ClusterMap& before,
                          const std::string& lost) {
   const Profile& profile = world_->profile();
-  if (profile.faults.count() > (profile.has(Fault::kGroupsOfThree) ? 2 : 1))
+  if (profile.CountFaults() > (profile.has(Fault::kGroupsOfThree) ? 2 : 1))
     return;
   const auto now = world_->NewestMap();
   for (const kv::GroupInfo& group : before.groups) {

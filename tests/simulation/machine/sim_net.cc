@@ -85,7 +85,7 @@ void SimNet::Send(int from, raft::NodeId to, PeerBatch batch) {
       (!calm_ && random_.Chance(p.loss, 1000))) {
     return link.sent.clear();
   }
-  if (p.has(Fault::kLimitedLink) && p.faults.count() == 1)
+  if (p.has(Fault::kLimitedLink) && p.CountFaults() == 1)
     CheckSentOnce(from, other, batch);
   const int copies = !calm_ && random_.Chance(p.duplicate, 1000) ? 2 : 1;
   const raft::NodeId self = world_->servers()[from]->id();

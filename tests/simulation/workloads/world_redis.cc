@@ -140,8 +140,7 @@ class RedisClients : public Workload {
     told_unknown_ = told_unknown_ || unknown;
     if (unknown || absl::StartsWith(reply, "-UNAVAILABLE") ||
         absl::StartsWith(reply, "-OOM") ||
-        absl::StartsWith(reply, "-EXECABORT") ||
-        absl::StrContains(reply, "feature level")) {
+        absl::StartsWith(reply, "-EXECABORT")) {
       connection->last = false;
     } else if (!job.commands.empty()) {
       world_->result().redis_commands += job.commands.size();

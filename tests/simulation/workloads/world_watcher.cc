@@ -167,7 +167,6 @@ void SimWatcher::Consume() {
 }
 
 void SimWatcher::OnError(const kv::Result& error) {
-  if (error.code == kv::Code::kUnsupported && !watcher_->started()) return;
   if (error.code != kv::Code::kGone)
     return Fail(absl::StrCat("P19 ", Name(), "ends: ", error.message));
   ++world_->result().gone;
