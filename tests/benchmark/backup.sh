@@ -13,7 +13,7 @@ usage: tests/benchmark/backup.sh [OPTION...]
 Loads a cluster with `kv739 bench --load`, and then runs these parts:
 
   create    time, memory and size of `backup create`, and of `backup verify`
-  restore   the same, and `restore` into a new cluster
+  restore   the same, and the time from empty disks until five servers serve the keys
   base      the clients' rate while `backup create` copies the keys
   follow    the clients' rate under `backup follow`
   age       the largest age of the newest restore point, during 32 s of puts
@@ -274,18 +274,21 @@ measure_age() {
 
 etcd_url() { echo "http://127.0.0.1:$((ports + 30 + $1))"; }
 
+etcd_peers() { for i in 1 2 3 4 5; do echo "m$i=$(etcd_url $((10 + i)))"; done | paste -sd,; }
+
+# Returns when every member serves reads.
 start_etcd() {
-  local i peers=''
-  for i in 1 2 3 4 5; do peers+="${peers:+,}m$i=$(etcd_url $((10 + i)))"; done
+  local i endpoints=''
   for i in 1 2 3 4 5; do
     etcd --name "m$i" --data-dir "$work/data/$i" --log-level error --logger zap \
-      --quota-backend-bytes $((8 << 30)) --max-txn-ops 1000 --initial-cluster "$peers" \
+      --quota-backend-bytes $((8 << 30)) --max-txn-ops 1000 --initial-cluster "$(etcd_peers)" \
       --initial-advertise-peer-urls "$(etcd_url $((10 + i)))" --listen-peer-urls "$(etcd_url $((10 + i)))" \
       --advertise-client-urls "$(etcd_url "$i")" --listen-client-urls "$(etcd_url "$i")" >"$work/$i.log" 2>&1 &
     pids+=($!)
+    endpoints+="${endpoints:+,}$(etcd_url "$i")"
   done
   for _ in $(seq 100); do
-    ! "${etcdctl[@]}" endpoint health >>"$work/messages" 2>&1 || return 0
+    ! ETCDCTL_API=3 etcdctl --endpoints "$endpoints" endpoint health >>"$work/messages" 2>&1 || return 0
     sleep 0.1
   done
   die "etcd did not elect a leader"
@@ -324,7 +327,19 @@ measure_etcd() {
   record_size etcd-save "$work/snapshot"
   stop_servers
   rm -rf "$work/data"
-  measure etcd-restore "${etcdctl[@]}" snapshot restore "$work/snapshot" --data-dir "$work/data/1"
+  # Each member restores its own directory, all at the same time.
+  local i began restores=()
+  began=$(now_ms)
+  for i in 1 2 3 4 5; do
+    measure etcd-restore "${etcdctl[@]}" snapshot restore "$work/snapshot" --data-dir "$work/data/$i" \
+      --name "m$i" --initial-cluster "$(etcd_peers)" --initial-advertise-peer-urls "$(etcd_url $((10 + i)))" &
+    restores+=($!)
+  done
+  for i in "${restores[@]}"; do wait "$i"; done
+  start_etcd
+  record serving etcd $(($(now_ms) - began))
+  "${etcdctl[@]}" get --from-key '' --limit 1 --write-out json >"$work/count.json"
+  [[ $(field count "$work/count.json") == "$keys" ]] || die "etcd did not restore $keys keys"
 }
 
 # ---- The run ----
@@ -344,8 +359,10 @@ if runs base || runs follow; then measure_rates; fi
 if runs age; then measure_age; fi
 stop_servers
 if runs restore; then
+  began=$(now_ms)
   start_cluster
   measure restore "${command[@]}" --json restore "$work/idle"
+  record serving kv739 $(($(now_ms) - began))
   expect_all_keys restore
   stop_servers
 fi
@@ -372,6 +389,8 @@ print(f"{'':<13}{'seconds':>9}{'/ load':>8}{'CPU s':>8}{'peak MiB':>10}{'files M
 for name, (seconds, cpu, peak, before, server) in commands.items():
     print(f"{name:<13}{seconds:>9.2f}{seconds / commands['load'][0]:>8.2f}{cpu:>8.2f}{peak / 1024:>10.1f}"
           f"{sizes.get(name, ''):>11}  " + (f"{before / 1024:.0f}, {server / 1024:.0f}" if server else ""))
+for system, ms in of_kind("serving"):
+    print(f"{system}: {int(ms) / 1000:.1f} s from the backup to five members that serve its keys")
 
 rates: dict[tuple[str, str], dict[str, float]] = defaultdict(dict)
 for workload, backup, number, rate in of_kind("rate"):
