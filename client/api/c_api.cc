@@ -101,6 +101,10 @@ int UseOptions(const kv739_options* from, Client::Options* options) {
 
 using namespace kv739::client;  // NOLINT: the names of this file
 
+// This file defines the exported functions, not the header's inline ones.
+#undef kv739_open
+#undef kv739_open_secure
+
 extern "C" {
 
 int kv739_open(const char* config, const kv739_options* options,
@@ -110,12 +114,19 @@ int kv739_open(const char* config, const kv739_options* options,
 
 int kv739_open_secure(const char* config, const kv739_options* options,
                       const kv739_security* security, kv739_client** client) {
+  return kv739_open_sized(config, options, security, KV739_MAX_KEY, client);
+}
+
+int kv739_open_sized(const char* config, const kv739_options* options,
+                     const kv739_security* security, size_t max_listed_key,
+                     kv739_client** client) {
   return Guarded([&] {
     if (client == nullptr) return Fail(KV739_E_INVALID, "client is NULL");
     kv739::kv::ClientSecurity given;
     if (const int code = UseSecurity(security, &given)) return code;
     Client::Options own;
     if (const int code = UseOptions(options, &own)) return code;
+    own.max_listed_key = max_listed_key;
     auto handle = std::make_unique<kv739_client>();
     if (const int code = OpenClient(config, own, given, &handle->client)) {
       return code;

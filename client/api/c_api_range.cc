@@ -151,7 +151,9 @@ int kv739_client_range(kv739_client* client, const void* from,
         {from, from_length}, {to, to_length}, flags, max_keys};
     if (const int code = range.Make(kRangePageFlags, &request)) return code;
     const auto done = RunSync(own.get(), std::move(request), timeout_ms);
-    if (const int code = Collect(done.get(), nullptr)) return code;
+    if (const int code = CollectPage(done.get(), own->max_listed_key())) {
+      return code;
+    }
     if (result != nullptr) {
       *result = new kv739_scan_result{std::move(done->result.page)};
     }
@@ -173,7 +175,8 @@ int kv739_client_range_async(kv739_client* client, const void* from,
         {from, from_length}, {to, to_length}, flags, max_keys};
     if (const int code = range.Make(kRangePageFlags, &request)) return code;
     return Start(own.get(),
-                 std::make_shared<AsyncPage>(std::move(request), done, context),
+                 std::make_shared<AsyncPage>(
+                     std::move(request), own->max_listed_key(), done, context),
                  timeout_ms);
   });
 }

@@ -127,7 +127,9 @@ int kv739_client_scan(kv739_client* client, const void* prefix,
     page->page = std::make_shared<kv739::kv::ScanPage>();
     if (!AtEnd(*cursor)) {
       const auto done = RunSync(own.get(), std::move(request), timeout_ms);
-      if (const int code = Collect(done.get(), nullptr)) return code;
+      if (const int code = CollectPage(done.get(), own->max_listed_key())) {
+        return code;
+      }
       page->page = std::move(done->result.page);
     }
     kv739_scan_result_cursor(page.get(), cursor);
@@ -152,7 +154,8 @@ int kv739_client_scan_async(kv739_client* client, const void* prefix,
       return Fail(KV739_E_INVALID, "the cursor is at the end");
     }
     return Start(own.get(),
-                 std::make_shared<AsyncPage>(std::move(request), done, context),
+                 std::make_shared<AsyncPage>(
+                     std::move(request), own->max_listed_key(), done, context),
                  timeout_ms);
   });
 }

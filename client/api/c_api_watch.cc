@@ -114,7 +114,10 @@ int kv739_watch_next(kv739_watch* watch, int wait_ms, kv739_event** event) {
     Instant until = 0;
     if (const int code = EnterWatch(watch, wait_ms, &own, &until)) return code;
     auto next = std::make_unique<kv739_event>();
-    const int code = Report(own->Next(until, next.get()));
+    int code = Report(own->Next(until, next.get()));
+    if (code == KV739_OK) {
+      code = CheckListedKey(next->key.size(), own->client()->max_listed_key());
+    }
     if (code == KV739_OK) *event = next.release();
     return code;
   });

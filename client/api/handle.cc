@@ -117,6 +117,15 @@ int CopyBytes(const void* data, size_t length, size_t limit, const char* name,
   return KV739_OK;
 }
 
+int CheckListedKey(size_t length, size_t max_listed_key) {
+  if (length <= max_listed_key) return KV739_OK;
+  return Fail(KV739_E_TOO_SMALL,
+              absl::StrCat("a listed key has more than ", max_listed_key,
+                           " bytes, the most that this program was built for; "
+                           "size its buffers with KV739_MAX_LISTED_KEY and "
+                           "rebuild it, or upgrade its kv739 module"));
+}
+
 int Report(Outcome outcome) {
   return outcome.code < 0
              ? Fail(outcome.code, std::move(outcome.message), outcome.reason)

@@ -48,6 +48,8 @@ int CheckWaitUse(const Client* client, int wait_ms, Instant* until);
 // Copies bytes of the program. `name` is for the message.
 int CopyBytes(const void* data, size_t length, size_t limit, const char* name,
               std::string* to);
+// KV739_OK if the program's buffers hold a listed key of `length` bytes.
+int CheckListedKey(size_t length, size_t max_listed_key);
 // Returns the code, and notes an error with Fail().
 int Report(Outcome outcome);
 

@@ -92,6 +92,7 @@ class Client final : public Runtime, private Link::Owner {
   struct Options {
     int timeout_ms = kDefaultTimeoutMs;
     size_t max_pending = 65536;
+    size_t max_listed_key = KV739_MAX_LISTED_KEY;  // see kv739_open_sized
     // How long a call waits for the first server; -1: until its deadline.
     int connect_timeout_ms = -1;
     std::string zone;           // as in Engine::Options
@@ -113,6 +114,7 @@ class Client final : public Runtime, private Link::Owner {
   // Another client with the same options, whose reads use the view.
   std::unique_ptr<Client> ForView(uint64_t token);
   uint64_t view() const { return options_.view; }
+  size_t max_listed_key() const { return options_.max_listed_key; }
   // Close() must have returned.
   ~Client() override;
   Client(const Client&) = delete;

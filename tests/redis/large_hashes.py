@@ -5,6 +5,7 @@ collections, and from long keys."""
 import ctypes
 import importlib
 import json
+import subprocess
 import sys
 import unittest
 import urllib.error
@@ -242,6 +243,18 @@ class LargeHashes(unittest.TestCase):
             self.assertEqual(sorted(listed), keys)
         self.assertEqual(self.client.count_range(prefix="long/"), len(keys))
         self.assertEqual(self.client.delete_range(prefix="long/"), len(keys))
+
+    def test_a_program_gets_no_listed_key_above_the_limit_of_its_header(self) -> None:
+        too_small = -7
+        for length, in_old_program in (256, 256), (257, too_small), (4096, too_small):
+            prefix = f"sized/{length}/"
+            self.redis.call("SET", prefix.ljust(length, "x"), 1)
+            self.addCleanup(self.redis.call, "DEL", prefix.ljust(length, "x"))
+            lines = subprocess.check_output(
+                [f"{OPTIONS.build}/tests/redis/listing_program", self.cluster.config, prefix],
+                text=True, timeout=60).splitlines()
+            self.assertEqual([set(map(int, line.split())) for line in lines],
+                             [{length}, {in_old_program}], lines)
 
     def test_a_scan_fails_if_its_cursor_cannot_pass_the_long_keys_of_a_slot(self) -> None:
         keys = [b"{tag}%d" % n + b"x" * 300 for n in range(1001)]

@@ -17,6 +17,7 @@ from ._values import Outcomes, Stats, to_bytes, value_or_collection
 KEYS_ONLY = 1
 STALE = 2
 MAX_KEY = 256
+MAX_LISTED_KEY = 4107
 PENDING = 2
 REASON_NAMESPACE_FULL = 1
 DEFAULT_TIMEOUT_MS = 5000
@@ -111,7 +112,7 @@ def declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> An
     return function
 
 
-declare(waiting, "open", c_int, c_char_p, POINTER(Options), c_void_p)
+declare(waiting, "open_sized", c_int, c_char_p, POINTER(Options), c_void_p, c_size_t, c_void_p)
 declare(waiting, "close", None, c_void_p)
 _out = POINTER(c_void_p)
 _scan = [c_void_p, c_char_p, c_size_t, c_size_t, c_int, POINTER(Cursor), c_int]
@@ -211,8 +212,8 @@ def open_handle(
     handle = Handle()
     handle.timeout_ms = options.timeout_ms or DEFAULT_TIMEOUT_MS
     check(
-        waiting.kv739_open_secure(
-            os.fsencode(config), byref(options), byref(secure), byref(handle)
+        waiting.kv739_open_sized(
+            os.fsencode(config), byref(options), byref(secure), MAX_LISTED_KEY, byref(handle)
         )
     )
     return handle

@@ -45,8 +45,8 @@ kv739_result* Find(kv739_client* client, const Slice& key) {
 
 extern "C" {
 
-int kv739_open_secure(const char*, const kv739_options*, const kv739_security*,
-                      kv739_client** client) {
+int kv739_open_sized(const char*, const kv739_options*, const kv739_security*,
+                     size_t, kv739_client** client) {
   *client = new kv739_client;
   return KV739_OK;
 }
