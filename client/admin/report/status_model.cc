@@ -546,7 +546,8 @@ void AddFileNotice(const kv::ClusterFile& file, ClusterView* view) {
 }
 
 // Says why some servers are in no group, and what would put them to work.
-void AddSpareNotice(int64_t kept, ClusterView* view) {
+void AddSpareNotice(ClusterView* view) {
+  const int64_t kept = view->keep_spares;
   const int64_t spares =
       std::ranges::count_if(view->servers, [](const ServerView& server) {
         return server.spare && (server.reachable || server.heard);
@@ -709,6 +710,9 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.epoch = answers.map->epoch();
     view.feature_level = answers.map->feature_level();
     if (const auto size = answers.map->group_size()) view.group_size = size;
+    // Below feature level 15, only the cluster files have it.
+    view.keep_spares = view.feature_level >= 15 ? answers.map->keep_spares()
+                                                : file.keep_spares.value_or(0);
     view.generation = answers.map->generation();
     AddServerProblems(&view);
     AddWarnings(answers, &view);
@@ -716,7 +720,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     AddEncryptionNotice(answers, &view);
     AddTrustNotice(answers, &view);
     AddFileNotice(file, &view);
-    AddSpareNotice(answers.map->keep_spares(), &view);
+    AddSpareNotice(&view);
     std::map<uint64_t, uint32_t> slots;
     for (const v1::SlotRange& range : answers.map->slots()) {
       slots[range.group()] += range.last() - range.first() + 1;

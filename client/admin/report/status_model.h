@@ -175,6 +175,7 @@ struct ClusterView {
   uint64_t epoch = 0;
   uint32_t feature_level = 0;
   uint32_t group_size = kv::kDefaultGroupSize;
+  uint32_t keep_spares = 0;
   uint64_t generation = 0;
   std::vector<ServerView> servers;
   std::vector<GroupView> groups;

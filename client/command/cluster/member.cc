@@ -165,8 +165,8 @@ int MemberFile(Context& context) {
   if (cluster.view.group_size != kv::kDefaultGroupSize) {
     absl::StrAppend(&text, "group_size=", cluster.view.group_size, "\n");
   }
-  if (map.keep_spares() > 0) {
-    absl::StrAppend(&text, "keep_spares=", map.keep_spares(), "\n");
+  if (cluster.view.keep_spares > 0) {
+    absl::StrAppend(&text, "keep_spares=", cluster.view.keep_spares, "\n");
   }
   std::set<std::pair<std::string, uint32_t>> used;
   for (const v1::Node& node : map.nodes()) {

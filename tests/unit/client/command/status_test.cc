@@ -436,6 +436,16 @@ TEST_F(StatusTest, SparesAreExplained) {
                         "group size 3`) would make 3 groups"));
 }
 
+TEST_F(StatusTest, BelowFeatureLevel15TheFileHasTheKeptSpares) {
+  Start(std::vector<Kind>(9, kUp));
+  config_ =
+      dir_.Write("cluster.conf", "keep_spares=2\n" + cluster_->ConfigText());
+  const json status = StatusJson(kOk);
+  ASSERT_LT(status["feature_level"], 15);
+  EXPECT_THAT(status["notices"].dump(), HasSubstr("3 more servers"));
+  EXPECT_THAT(Kv739({"member", "file"}).out, HasSubstr("keep_spares=2\n"));
+}
+
 TEST_F(StatusTest, ASpareThatIsDownReplacesNobody) {
   Start({kUp, kUp, kUp, kUp, kUp, kUp, kDown});
   EXPECT_THAT(Kv739({"status"}).out, HasSubstr("1 spare can replace"));
