@@ -18,7 +18,9 @@ inline absl::Status IdentifySender(RpcLoop* loop,
                                    Sender* sender) {
   Callers* const callers = loop->callers();
   absl::Status identified;
-  if (callers->access().tls() != nullptr) {
+  // An open server rejects a token, which it cannot check.
+  if (callers->access().tls() != nullptr ||
+      context.client_metadata().contains("authorization")) {
     const absl::StatusOr<Caller> caller = callers->Of(context);
     identified = caller.status();
     sender->requester = {caller.value_or(nullptr), context.peer()};

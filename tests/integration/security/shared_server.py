@@ -102,7 +102,7 @@ class Case(fixture.Case):
             if self.tls else grpc.insecure_channel(self.address, options))
         try:
             channel.unary_unary("/kv739.v1.KeyValue/Get")(
-                b"\x0a\x01k", TIMEOUT_S, [("authorization", f"Bearer {token}")])
+                b"\x0a\x01k", TIMEOUT_S, [("authorization", f"Bearer {token}")] if token else [])
         except grpc.RpcError as error:
             self.assertEqual(error.code(), grpc.StatusCode.RESOURCE_EXHAUSTED, error)
             raise ConnectionRefusedError(error.details()) from error
@@ -173,6 +173,18 @@ class Connections(Case):
             taken, _ = self.leak(lambda: open_one(shop))
             self.assertEqual(len(taken), (limit + 2) // 3)
             self.assert_closed(held[0])
+
+    def test_an_open_server_rejects_a_token_in_every_kind_of_grpc_call(self) -> None:
+        self.start(tls=False)
+        channel, request = self.grpc(), b"\x0a\x01k"
+        service, token = "/kv739.v1.KeyValue/", [("authorization", "Bearer secret")]
+        for call in (
+                lambda: channel.unary_unary(service + "Get")(request, TIMEOUT_S, token),
+                lambda: next(channel.unary_stream(service + "Watch")(request, TIMEOUT_S, token)),
+                lambda: next(channel.stream_stream(service + "Stream")(iter(()), TIMEOUT_S, token)),
+        ):
+            with self.assertRaisesRegex(grpc.RpcError, "checks no tokens"):
+                call()
 
     def test_removing_a_token_closes_its_idle_connections(self) -> None:
         self.start(tls=True)
