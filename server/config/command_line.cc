@@ -40,8 +40,9 @@ void AddPeerOptions(CLI::App* app, Flags* flags) {
                   "IDs, by position (starting at 1).")
       ->option_text("ID");
   app->add_option("--addr", flags->line.addr,
-                  "Listen on this address (all addresses if HOST is omitted). "
-                  "Without --id, it also selects this server.")
+                  "Listen on this address. No HOST means all addresses, or "
+                  "loopback while an open cluster is all on loopback. Without "
+                  "--id, it also selects this server.")
       ->option_text("[HOST]:PORT");
   app->add_option("--config", flags->line.config,
                   "Read one server's ID, address, peers, data directory and "

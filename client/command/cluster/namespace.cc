@@ -205,7 +205,7 @@ constexpr char kNamespaceAddHelp[] =
     "The prefixes of two namespaces must not overlap. Quotas are soft: a fast "
     "writer can exceed them slightly. A full namespace rejects puts, appends "
     "and increments; reads and deletes continue. Sizes count keys and values "
-    "once for all replicas, and their units are powers of 1024.";
+    "once for all replicas. 1KB is 1000 bytes, and 1KiB is 1024.";
 constexpr char kNamespaceSetHelp[] =
     "Settings that you do not name stay as they are, and `off` removes a "
     "quota, a rate limit or a time to live. Rate limits apply to reads and "
