@@ -391,9 +391,11 @@ bool Standby::ExpiresByItself(const std::string& key, const ModelValue& has) {
       reached->second.removed.contains(key))
     return false;
   const CheckedPoint::Value& had = last->second.keys.at(key);
+  const uint64_t then = last->second.manifest.unix_ms;
+  const uint64_t now = reached->second.manifest.unix_ms;
+  // If the date has gone back, the points do not say how much time has passed.
   return had.bytes == has.bytes && had.time_left &&
-         last->second.manifest.unix_ms + *had.time_left <=
-             reached->second.manifest.unix_ms;
+         (then + *had.time_left <= now || then > now);
 }
 
 void Standby::CheckKeys(const char* when) {
