@@ -320,11 +320,14 @@ def released_chart(network: Network) -> None:
 
 def released_manifests(network: Network) -> None:
     apply, wait = commands("Without Helm")
-    with (installed(network, extract("49e51dcb"),  # 0.3.0
+    with (installed(network, extract("ec923270"),  # 0.6.0
+                    "sed -i s/hash_tags=on/hash_tags=off/ old/config/kubernetes/cluster.conf",
                     apply.replace("config/", "old/config/"), wait) as site,
           site.load(may_fail=True)):
-        site.run(apply, wait, *commands("Replace a volume"), wait)
-        check(all("cluster.conf" in str(pod.spec) for pod in site.pods.values()), "new pods")
+        old = list(site.pods.values())
+        site.run(apply, wait)
+        check(not any(pod in old for pod in site.pods.values() if pod.is_server), "new pods")
+        site.run(*commands("Replace a volume"), wait)
         check(not site.has_hash_tags(), "the cluster keeps its slot function")
 
 
