@@ -42,9 +42,11 @@ void Pacer::Measure(Share share, Mark mark, Micros now, bool retried) {
     // leader. So one that begins afterwards has to confirm a higher base.
     if (base_ > before && !KV739_PLANTED(V6_one_slow_write_widens_the_window)) {
       base_due_ = now;
+      base_has_risen_ = true;
     } else if (drained < kLeastWindow + share.cost &&
                (now < base_due_ || mark.since >= base_due_)) {
       base_due_ = now + kBaseLifetime;
+      base_has_risen_ = false;
     }
   }
   const auto fits = static_cast<uint64_t>(static_cast<double>(drained) *

@@ -151,10 +151,11 @@ class Pacer {
 
   void CountFrom(Micros now) { previous_ = current_ = {now, drained_}; }
   void WatchQueue(Micros now);
-  // A full window hides that the path has become quicker, so it is drained.
+  // A full window hides that the path has become quicker, so it is drained. A
+  // base that has just risen may make the window too wide to be full.
   bool NeedsBase(Micros now) const {
     return 4 * base_ > options_.target && now >= base_due_ &&
-           waiting_.total() > 0;
+           (base_has_risen_ || waiting_.total() > 0);
   }
 
   Options options_;
@@ -172,6 +173,7 @@ class Pacer {
   Micros drains_until_ = 0;
   Micros base_ = 0;      // the latency of a write that has little ahead of it
   Micros base_due_ = 0;  // when it has to be measured again
+  bool base_has_risen_ = false;  // and no later write has confirmed it
   bool overloaded_ = false;
 };
 

@@ -71,8 +71,8 @@ static int watch(kv739_client *client, const char *prefix) {
 }
 
 static void list(kv739_client *client, const char *prefix) {
-  int (*const ways[])(kv739_client *, const char *) = {
-      scan, range, range_async, range_in_view, watch};
+  int (*const ways[])(kv739_client *, const char *) = {scan, range, range_async,
+                                                       range_in_view, watch};
   for (size_t i = 0; i < sizeof ways / sizeof *ways; ++i) {
     printf("%s%d", i == 0 ? "" : " ", ways[i](client, prefix));
   }

@@ -49,5 +49,16 @@ TEST_F(PacerTest, ASlowPathIsConfirmedInOneRoundTrip) {
   EXPECT_TRUE(AdmitsMoreThanTheLeastWindow());
 }
 
+// The clients' own windows can be narrower than the one of a wrong base.
+TEST_F(PacerTest, AHigherBaseIsConfirmedAlthoughNoWriteWaits) {
+  pacer_.Leave(kWrite);
+  RoundTrip(9, 400 * kMilli);
+  EXPECT_FALSE(AdmitsMoreThanTheLeastWindow());
+  RoundTrip(1, 40 * kMilli);
+  EXPECT_EQ(pacer_.target(), 180 * kMilli);
+  now_ += 60'000 * kMilli;
+  EXPECT_TRUE(AdmitsMoreThanTheLeastWindow());
+}
+
 }  // namespace
 }  // namespace kv739::kv
