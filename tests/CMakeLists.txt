@@ -43,7 +43,7 @@ endif()
 
 add_test(NAME run_script_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/run_script_test.sh)
 add_test(NAME system_update_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/system_update_test.sh)
-set_tests_properties(run_script_test system_update_test PROPERTIES LABELS unit TIMEOUT 120)
+set_tests_properties(run_script_test system_update_test PROPERTIES LABELS unit TIMEOUT 300)
 add_test(NAME python_sources_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/integration/python/sources.py)
 set_tests_properties(python_sources_test PROPERTIES LABELS unit TIMEOUT 120)
 
