@@ -286,6 +286,11 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
 }
 
 void Replica::WatchLink(ServerHealth* health, const Turn& turn) {
+  // It has stepped down without a successor. Its queued messages would keep the
+  // followers from electing one.
+  if (!core_->IsLeader() && context_.ready_in == core_->term()) {
+    return health->DropBacklogs(machine_->configuration().voters);
+  }
   const WriteBacklog& backlog = writes_.backlog();
   const bool starved = backlog.IsStarved(turn);
   if (!core_->IsLeader() || !(starved || backlog.CommitsAreSlow(turn))) return;

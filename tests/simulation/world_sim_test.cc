@@ -153,6 +153,13 @@ TEST_F(WorldTest, AFollowerFetchesItsSnapshotAsSoonAsItsDiskHasRoom) {
   EXPECT_GT(result.writes_on_full_disks, 0u);
 }
 
+// Its queued messages arrive for many seconds after it has stepped down.
+TEST_F(WorldTest, ALeaderThatLosesItsMajorityOverNarrowLinksIsReplaced) {
+  const Result result = Simulate({.seed = 46536500734633, .seconds = 60});
+  EXPECT_EQ(result.failure, "");
+  EXPECT_GT(result.sick_checks, 0u);
+}
+
 TEST_F(WorldTest, AMovedSlotDoesNotGetTheDowntimeOfTwoGroups) {
   Options options{.seed = 48, .seconds = 60};
   options.without.set();
