@@ -94,7 +94,8 @@ class Replica {
   LeaderBalance::Group BalanceView() const;
   bool TakeSlowDisk() { return core_->TakeSlowDisk(); }
   bool TakeDiskStall() { return core_->TakeDiskStall(); }
-  // Once a second: tells `health` if the commits of a leader are slow.
+  // Once a second: tells `health` if the commits of a leader are slow, and
+  // drops the backlogs of one that has stepped down without a successor.
   void WatchLink(ServerHealth* health, const Turn& turn);
   // Of a leader, once a second while its server has trouble: hands over to the
   // voter with the least ailment, if that is less than its own.
