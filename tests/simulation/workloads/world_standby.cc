@@ -99,7 +99,7 @@ void Standby::Start() {
   Replay();
   Follow(processes_[1].get());
   if (p.has(Fault::kProgramFaults)) Follow(processes_[2].get());
-  if (random_.Chance(1, 4)) Later(10'000, [this] { Corrupt(); });
+  if (random_.Chance(1, 2)) Later(2'000, [this] { Corrupt(); });
 }
 
 // The programs' date is that of the primary at the last change.
