@@ -97,7 +97,14 @@ class Lists(Case):
                         "--data", site.data(server), "--settings", site.settings], server)
             wait_for("a member", lambda: server in site.kv739("member", "file").stdout)
         self.point_to(*new)
-        site.kv739("-c", str(self.list), "member", "remove", *old)
+
+        def remove() -> bool:
+            """A member counts as a spare only once the leader is connected to it."""
+            result = site.kv739("-c", str(self.list), "member", "remove", *old, may_fail=True)
+            self.assertTrue(result.returncode == 0 or "connected spare" in result.stderr, result)
+            return result.returncode == 0
+
+        wait_for("the removal", remove)
         for server in old:
             site.servers.pop(server).wait(fixture.TIMEOUT_S)
         self.assertEqual(ask("get color"), "blue")
