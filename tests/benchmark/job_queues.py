@@ -13,17 +13,14 @@ Needs `./run install redis_clients compare`. Prints Markdown tables of the media
 
 import argparse
 import contextlib
-import ctypes
 import itertools
 import os
 import random
-import re
 import shutil
 import statistics
 import subprocess
 import sys
 import time
-import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -147,31 +144,17 @@ def measure_scripts(store):
         "for n = 1, 5000 do redis.call('incr', KEYS[1]) end", 20) / 5000
 
 
-def in_stored_order(cluster, key, size):
-    """Member names by their hash. In any other order, each insertion would rewrite a page."""
-    url = cluster.status()["servers"][0]["console_url"]
-    with urllib.request.urlopen(f"{url}v1/kv/{key}") as root:
-        varint = re.findall(rb"[\x80-\xff]*[\x00-\x7f]", root.read())[3]  # Collection::Root::seed
-    seed = sum((byte & 127) << 7 * n for n, byte in enumerate(varint))
-    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
-    xxh3.restype = ctypes.c_uint64
-    xxh3.argtypes = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
-    return sorted((b"m%d" % n for n in range(size)), key=lambda name: xxh3(name, len(name), seed))
-
-
 def measure_sizes(options, table):
     def fill(name, key, elements):
         elements = iter(elements)
-        parts = iter(lambda: list(itertools.islice(elements, 10_000)), [])
+        parts = iter(lambda: list(itertools.islice(elements, 1000)), [])
         store.cpu_us_of((name, key, *itertools.chain(*part)) for part in parts)
 
     with fixture.running(options.build, 3, 1, redis=True) as cluster:
         store = Store(cluster.redis_ports, [process.pid for process in cluster.processes])
         for column, size in (("small", 10_000), ("large", options.elements)):
-            fill("HSET", "hash", ((f"m{n}", n) for n in range(1000)))
-            fill("HSET", "hash", zip(in_stored_order(cluster, "hash", size), itertools.count()))
-            fill("ZADD", "zset", ((n, f"m{n}") for n in range(1000)))
-            fill("ZADD", "zset", enumerate(in_stored_order(cluster, "zset", size)))
+            fill("HSET", "hash", ((f"m{n}", n) for n in range(size)))
+            fill("ZADD", "zset", ((n, f"m{n}") for n in range(size)))
             fill("RPUSH", "list", zip(range(size + size // 10)))
             store.cpu_us_of([("LPOP", "list", 1000)] * (size // 10_000))
             commands = {"HSET": lambda n: ("hash", f"m{n}", "x"), "LPOP": lambda n: ("list",),
@@ -211,7 +194,7 @@ def main():
     parser.add_argument("parts", nargs="+", choices=[*compared, "untagged", "sizes"])
     parser.add_argument("--rounds", type=int, default=3, help="(%(default)s)")
     parser.add_argument("--servers", type=int, default=5, help="beside Valkey (%(default)s)")
-    parser.add_argument("--elements", type=int, default=10_000_000,
+    parser.add_argument("--elements", type=int, default=1_000_000,
                         help="of a large collection; the list has lost a tenth more (%(default)s)")
     parser.add_argument("--build", type=Path, default=fixture.DEFAULT_BUILD)
     options = parser.parse_args()

@@ -13,6 +13,7 @@
 #include "tests/benchmark/model/measurements.h"
 #include "tests/benchmark/model/store.h"
 #include "tests/fault/model/calls.h"
+#include "tests/support/process/paths.h"
 #include "tests/support/process/printed.h"
 
 namespace kv739::test {
@@ -53,7 +54,7 @@ struct BenchOptions {
   Load load;
   int rounds = 3;
   std::vector<std::string> rows;
-  std::string etcd = "/usr/bin/etcd";
+  std::string etcd = ToolPath("etcd");
 };
 
 // One of each for every round.
@@ -151,7 +152,8 @@ int BenchMain(int argc, char** argv) {
   app.add_option("--rows", options.rows, "Rows to measure")
       ->delimiter(',')
       ->check(CLI::IsMember(std::vector(options.rows)));
-  app.add_option("--etcd", options.etcd, "From the package etcd-server");
+  app.add_option("--etcd", options.etcd,
+                 "Default: that of `./run install compare`");
   CLI11_PARSE(app, argc, argv);
   return RunRounds(options);
 }
