@@ -80,7 +80,8 @@ struct Result {
   uint64_t deposed = 0;          // leaders of group 0
   uint64_t removals = 0;         // of sets of servers, accepted
   uint64_t removals_undone = 0;
-  uint64_t shrunk = 0;  // groups, for the group size
+  uint64_t removals_in_outages = 0;  // planned while a majority may be down
+  uint64_t shrunk = 0;               // groups, for the group size
   uint64_t grown = 0;
   uint64_t zone_losses = 0;
   uint64_t zone_losses_checked = 0;  // groups that had to serve during one

@@ -580,6 +580,12 @@ TEST_F(EndingTest, KeysExpireWhileTheirGroupIsDown) {
   EXPECT_GT(RunOnly(Fault::kOutages, 1).expired, 0u);
 }
 
+TEST_F(EndingTest, AGroupThatARemovalHasEnlargedShrinksOnRequest) {
+  const Result result = Simulate({.seed = 137002934, .seconds = 60});
+  EXPECT_EQ(result.failure, "");
+  EXPECT_GT(result.shrunk, 0u);
+}
+
 TEST_F(EndingTest, AGroupDiesBeforeTheFence) {
   const Result result = RunOnly(Fault::kLostServers, 3);
   EXPECT_GT(result.lost_groups, 0u);

@@ -53,11 +53,12 @@ void GroupSizes::ResizeNextGroups() {
 }
 
 std::string GroupSizes::Unfinished(const kv::ClusterMap& map) {
+  const bool resizes = requested_ || world_->result().removals_in_outages > 0;
   for (const kv::GroupInfo& group : map.groups) {
     if (std::max(group.members.size(), group.target.size()) <= map.group_size)
       continue;
-    if (requested_ && !MayResize()) break;
-    if (requested_) ResizeNextGroups();
+    if (resizes && !MayResize()) break;
+    if (resizes) ResizeNextGroups();
     return absl::StrCat("group ", group.id.value(), " has more than ",
                         map.group_size, " voters");
   }

@@ -2,7 +2,8 @@
 // does, and is often interrupted. After the faults, the command is repeated.
 //
 // P47: in the end no group has more voters than the group size, and too few
-// spares are idle to form another group.
+// spares are idle to form another group. A removal may enlarge a group whose
+// remaining majority is down, so the command also follows such a removal.
 #ifndef KV739_TESTS_SIMULATION_FAULTS_WORLD_GROUP_SIZES_H_
 #define KV739_TESTS_SIMULATION_FAULTS_WORLD_GROUP_SIZES_H_
 

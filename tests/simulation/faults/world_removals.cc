@@ -23,8 +23,11 @@ void RequestRemoval(World* world, std::vector<raft::NodeId> servers,
   world->journal().Note("operator removes", mask);
   RequestChanges(
       world,
-      [servers = std::move(servers)](const kv::ClusterMap& map,
-                                     const server::IsThere& is_there) {
+      [world, servers = std::move(servers)](const kv::ClusterMap& map,
+                                            const server::IsThere& is_there) {
+        const auto absent = std::ranges::count_if(
+            map.nodes, [&](const auto& node) { return !is_there(node.id); });
+        if (2 * absent > map.group_size) ++world->result().removals_in_outages;
         return server::PlanRemoval(map, servers, is_there);
       },
       std::move(accepted));
