@@ -4,7 +4,10 @@
 readonly SYSTEM_TREE=$STATE/systems/trixie SYSTEM_STEPS=(up test mixed packages)
 
 # Only the installation has the host's network, so no port of the host is needed.
-in_tree() { as_root cmake/debian_tree.sh run "$SYSTEM_TREE" "$@"; }
+# The scripts of its packages must not see the host's processes.
+in_tree() {
+  as_root unshare --pid --fork --kill-child --mount-proc cmake/debian_tree.sh run "$SYSTEM_TREE" "$@"
+}
 in_tree_offline() {
   as_root unshare --net --pid --fork --kill-child --mount-proc sh -c 'ip link set lo up && "$@"' - \
     cmake/debian_tree.sh run "$SYSTEM_TREE" bash -exc "$1"
