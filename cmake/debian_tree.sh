@@ -14,6 +14,9 @@ case $1 in
     debootstrap --variant=minbase --include=git,ca-certificates "$3" "$tree" >/dev/null
     cp "$(command -v micromamba)" "$tree/usr/bin/"
     cp /etc/resolv.conf "$tree/etc/"
+    # It downloads through the host's network, so it trusts the same authorities.
+    cp -rL /usr/local/share/ca-certificates "$tree/usr/local/share/"
+    chroot "$tree" update-ca-certificates >/dev/null
     echo '127.0.0.1 localhost' >"$tree/etc/hosts"
     printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$tree/usr/sbin/policy-rc.d"  # no services
     cd "$(dirname "$0")/.."

@@ -45,6 +45,9 @@ def import_debian(scratch: Path) -> None:
     tree, archive = scratch / "debian", scratch / "debian.tar"
     subprocess.run(["debootstrap", "--variant=minbase", "bookworm", tree], check=True)
     shutil.copy(shutil.which("micromamba"), tree / "usr/bin")
+    # It downloads through the host's network, so it trusts the same authorities.
+    authorities = "usr/local/share/ca-certificates"
+    shutil.copytree(f"/{authorities}", tree / authorities, dirs_exist_ok=True)
     subprocess.run(["tar", "-cf", archive, "-C", tree, "."], check=True)
     podman("import", "--change=ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin", archive,
            "localhost/debian:12")
