@@ -265,19 +265,22 @@ void Model::FollowDowntime(const LogFollower& log, const kv::Command& command) {
   const std::optional<kv::Control> control = kv::DecodeControl(command.value);
   const auto* const date =
       control ? std::get_if<kv::SetDate>(&*control) : nullptr;
-  if (date == nullptr || date->downtime_ms == 0) return;
+  if (date == nullptr) return;
   const raft::Configuration& members = log.machine().configuration();
   const auto wrong_dates =
       absl::c_count_if(world_->servers(), [&](const auto& server) {
         return server->clock().was_wrong() && members.IsVoter(server->id());
       });
+  // A wrong start date outlasts the voters that have given it.
+  if (2 * wrong_dates > std::ssize(members.voters))
+    misdated_.insert(log.group());
+  if (date->downtime_ms == 0) return;
   ++step_;
   for (auto& [name, key] : keys_) {
     const ModelValue value = key.history.back().after;
     if (!Serves(log, key) || value.expiry == 0) continue;
     if (!key.is_lease) {
-      if (2 * wrong_dates > std::ssize(members.voters))
-        key.met_wrong_dates = true;
+      if (misdated_.contains(log.group())) key.met_wrong_dates = true;
     } else if (absl::c_any_of(date->leases, [&](const kv::Expire::Key& lease) {
                  return lease.key == name && lease.expiry == value.expiry;
                })) {

@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -152,6 +153,7 @@ class Model {
   const uint64_t fastest_rate_;
   uint64_t step_ = 0;
   std::map<std::string, Key> keys_;
+  std::set<raft::GroupId> misdated_;  // a majority has had wrong dates
   std::map<raft::GroupId, LogFollower> logs_;
   std::map<std::pair<kv::SessionId, kv::Sequence>, CallPointer> calls_;
   std::map<std::string, uint64_t> subscription_ended_at_;  // by prefix
