@@ -9,6 +9,7 @@ import argparse
 import contextlib
 import ctypes
 import fcntl
+import functools
 import json
 import os
 import random
@@ -70,20 +71,29 @@ def _unshare_network() -> None:
         fcntl.ioctl(handle, siocsifflags, struct.pack("16sH22x", b"lo", iff_up))
 
 
+@functools.cache
+def _may_unshare_network() -> bool:
+    """A child tries, because a partial failure cannot be undone.
+
+    It does so only once, because a fork can hang after a test has started gRPC's threads.
+    """
+    try:
+        subprocess.run(["true"], preexec_fn=_unshare_network)
+    except subprocess.SubprocessError:
+        return False
+    return True
+
+
 def enter_private_network(required: bool = False) -> None:
     """Moves this process, which must have one thread, to a new network that has only loopback.
 
     Where that is not allowed, it stays on the host's network, or exits if one is `required`.
     """
-    try:
-        # A child tries first, because a partial failure cannot be undone.
-        subprocess.run(["true"], preexec_fn=_unshare_network)
-    except subprocess.SubprocessError:
-        if required:
-            print("skipped: fixed ports need a network namespace, which this host does not allow")
-            sys.exit(SKIPPED)
-    else:
+    if _may_unshare_network():
         _unshare_network()
+    elif required:
+        print("skipped: fixed ports need a network namespace, which this host does not allow")
+        sys.exit(SKIPPED)
 
 
 def _is_free(port: int) -> bool:
