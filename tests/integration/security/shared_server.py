@@ -101,8 +101,10 @@ class Case(fixture.Case):
                 (self.home / "ca.crt").read_bytes()), options)
             if self.tls else grpc.insecure_channel(self.address, options))
         try:
+            # An attempt of gRPC 1.51 to connect sometimes fails with "Invalid argument".
             channel.unary_unary("/kv739.v1.KeyValue/Get")(
-                b"\x0a\x01k", TIMEOUT_S, [("authorization", f"Bearer {token}")] if token else [])
+                b"\x0a\x01k", TIMEOUT_S, [("authorization", f"Bearer {token}")] if token else [],
+                wait_for_ready=True)
         except grpc.RpcError as error:
             self.assertEqual(error.code(), grpc.StatusCode.RESOURCE_EXHAUSTED, error)
             raise ConnectionRefusedError(error.details()) from error
