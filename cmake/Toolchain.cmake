@@ -23,6 +23,8 @@ endif()
 if(NOT KV739_PRECOMPILE)
   add_compile_options(${KV739_ABSEIL_OPTIONS})
 endif()
+# Debian's Abseil includes <ciso646>, which answers with #warning.
+add_compile_options(-Wno-cpp)
 
 # RelWithDebInfo keeps assert(): a broken invariant stops the process in
 # production too. Line tables are enough for a stack trace or a flame graph, and
@@ -51,8 +53,6 @@ endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   # gcc collects its garbage from 128 MB on, which every unit here exceeds.
   add_compile_options(--param=ggc-min-heapsize=600000)
-  # Debian's Abseil includes <ciso646>, which answers with #warning.
-  add_compile_options(-Wno-cpp)
 else()
   # As gcc does by default; jemalloc frees faster when it is given the size.
   add_compile_options(-fsized-deallocation)

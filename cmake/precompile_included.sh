@@ -29,7 +29,7 @@ language=()
 for argument in "$@"; do
   case $argument in
     -MD) break ;;
-    -f* | -O* | -std=* | -pthread) language+=("$argument") ;;
+    -f* | -O* | -std=* | -pthread | --gcc-install-dir=* | --include=* | -Wno-cpp) language+=("$argument") ;;
   esac
   common+=("$argument")
 done
