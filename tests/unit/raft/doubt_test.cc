@@ -16,7 +16,8 @@ CoreUnderTest::State InDoubt() {
 }
 
 // Node 1 gets the pre-vote and the vote of these nodes; whether it then leads.
-bool WinsWith(CoreUnderTest::State state, const std::vector<uint64_t>& trusted,
+bool WinsWith(const CoreUnderTest::State& state,
+              const std::vector<uint64_t>& trusted,
               const std::vector<uint64_t>& doubted) {
   CoreUnderTest core(state);
   core.Ticks(core.options.election_timeout_ticks);
