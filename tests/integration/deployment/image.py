@@ -44,6 +44,10 @@ def import_debian(scratch: Path) -> None:
     """Stands in for the Dockerfile's base images, so that no registry is needed."""
     tree, archive = scratch / "debian", scratch / "debian.tar"
     subprocess.run(["debootstrap", "--variant=minbase", "bookworm", tree], check=True)
+    # Debian's own image has the security updates too, and only those have clang-22.
+    sources = tree / "etc/apt/sources.list"
+    line = sources.read_text()
+    sources.write_text(line + line.replace(" bookworm", "-security bookworm-security"))
     shutil.copy(shutil.which("micromamba"), tree / "usr/bin")
     # It downloads through the host's network, so it trusts the same authorities.
     authorities = "usr/local/share/ca-certificates"
