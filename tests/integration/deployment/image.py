@@ -194,6 +194,9 @@ def single_server(network: Network, image: Image) -> None:
     server.kill()
 
     rejects(network, image, volumes | {CLUSTER_FILE: FILES / "cluster.conf"}, "a single server")
+    # As with Docker, the mount point stays in the volume. It could be a half-written file.
+    rejects(network, image, volumes, "0 servers", status=2)
+    (network.cluster.home / config[CONFIG] / "cluster.conf").unlink()
     rejects(network, image, {DATA: volumes[DATA]}, "kv739 cert cluster", status=2)
 
     server = Running(network, image, "second", volumes).healthy()
