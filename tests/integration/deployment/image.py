@@ -246,7 +246,8 @@ def compose(network: Network, image: Image) -> None:
 
     first.kill()
     servers["kv2"].run("kv739 --timeout 60000 put missed yes")
-    rejects(network, image, {DATA: "kv1", CONFIG: "config"}, "a member of cluster")
+    secret = {f"{CONFIG}/cluster.pem": network.cluster.home / "config/cluster.pem"}
+    rejects(network, image, {DATA: "kv1"} | secret, "a member of cluster")
     # As at every `docker compose up`. The servers must still accept each other.
     check(start("credentials").container.wait() == 0, "cluster.pem")
     servers["kv1"] = start("kv1").healthy()
