@@ -112,7 +112,7 @@ TEST(QuiescenceTest, NotWhileAFollowerIsSilent) {
 }
 
 TEST(QuiescenceTest, NotAfterAFollowerHasFallenSilent) {
-  State state = Idle();
+  CoreUnderTest::State state = Idle();
   const uint32_t timeout = state.options.election_timeout_ticks;
   state.options.quiesce_after_ticks = 3 * timeout;
   IdleLeader leader(state);
