@@ -40,7 +40,10 @@ deep_pieces() {
       echo "probes all awk -f tests/support/check_probes.awk" \
         "$(deep_seeds "$DEEP_PROBE_SEEDS" | awk '{ printf "%s ", $NF }')"
       ;;
-    asan) echo 'asan simulation ./run sanitize --label simulation asan' ;;
+    asan)
+      echo 'asan unit ./run sanitize asan'
+      echo 'asan simulation ./run sanitize --label simulation asan'
+      ;;
     tsan) echo 'tsan all ./run sanitize tsan' ;;
     fuzz) for name in $(fuzz_targets); do echo "fuzz $name ./run fuzz --seconds $DEEP_FUZZ_SECONDS $name"; done ;;
     production) echo 'production all ./run test-production' ;;

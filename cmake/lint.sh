@@ -4,7 +4,7 @@
 readonly FIRST_RELEASE=e6fc709
 # CI checks the C and C++ files that have changed since this commit. Move it only to a
 # commit on which `./run lint` has passed. `./run deep` checks all files.
-readonly LINT_BASELINE=45be34ce
+readonly LINT_BASELINE=7192d846
 
 # check_sources tidy|gcc FILE...
 check_sources() {

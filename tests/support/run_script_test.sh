@@ -90,5 +90,5 @@ ci() { PATH=$dir/.local/tools:$PATH TMPDIR=$dir/.local .ci/run >.local/output 2>
 ci || { cat .local/output && exit 1; }
 if FAILS=lint ci; then echo 'CI ignores a failure in the background' >&2 && exit 1; fi
 grep -E '^lint +FAILED .* in the background$' .local/output
-grep -E '^ASan +passed' .local/output
+grep -E '^new seeds +passed' .local/output
 echo ok
