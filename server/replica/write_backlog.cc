@@ -100,7 +100,7 @@ bool WriteBacklog::Hold(Operation* write, Turn& turn) {
   return true;
 }
 
-void WriteBacklog::Release(bool all, uint64_t starved_bytes, Turn& turn,
+void WriteBacklog::Release(bool all, const uint64_t& starved_bytes, Turn& turn,
                            absl::FunctionRef<void(Operation&&)> enqueue) {
   const auto fits = [&](Lane lane) {
     if (lane != Lane::kLarge) return HasRoom(lane, turn);

@@ -34,8 +34,9 @@ class WriteBacklog {
   // True: it has taken the write, to hold or to reject it.
   bool Hold(Operation* write, Turn& turn);
   // Passes on the writes that fit the window now, or `all`, and rejects those
-  // that have run out of time. `starved_bytes` wait for disk space.
-  void Release(bool all, uint64_t starved_bytes, Turn& turn,
+  // that have run out of time. `starved_bytes` wait for disk space. They take
+  // up the window too, and `enqueue` may add to them.
+  void Release(bool all, const uint64_t& starved_bytes, Turn& turn,
                absl::FunctionRef<void(Operation&&)> enqueue);
 
   // ---- in flight ----

@@ -153,6 +153,14 @@ TEST_F(WorldTest, AFollowerFetchesItsSnapshotAsSoonAsItsDiskHasRoom) {
   EXPECT_GT(result.writes_on_full_disks, 0u);
 }
 
+// Otherwise they are all proposed at once when the disk has room again.
+TEST_F(WorldTest, LargeWritesThatWaitForDiskSpaceTakeUpTheWindow) {
+  const Result result = Simulate({.seed = 137003866, .seconds = 60});
+  EXPECT_EQ(result.failure, "");
+  EXPECT_GT(result.large_values, 0u);
+  EXPECT_GT(result.writes_on_full_disks, 0u);
+}
+
 // Its queued messages arrive for many seconds after it has stepped down.
 TEST_F(WorldTest, ALeaderThatLosesItsMajorityOverNarrowLinksIsReplaced) {
   const Result result = Simulate({.seed = 46536500734633, .seconds = 60});
