@@ -122,6 +122,9 @@ class Collection {
   // The writes of pages that go with the root, and about their encoded size.
   void AppendPageWrites(std::vector<Step>* steps) const;
   size_t written_bytes() const { return written_bytes_; }
+  // The key of a page that no tree uses, and that is removed with the others.
+  // Call it before EncodeRoot().
+  std::string ClaimSparePage();
 
  private:
   static constexpr size_t kIdBytes = 16;

@@ -134,6 +134,11 @@ Collection::Node* Collection::ReadChild(const Node& parent, size_t n,
   return nullptr;
 }
 
+std::string Collection::ClaimSparePage() {
+  if (root_.header.id == 0) root_.header.id = new_id_;
+  return KeyOf(0);
+}
+
 uint64_t Collection::NewPage() {
   if (root_.header.id == 0) root_.header.id = new_id_;
   // Only a malformed root can lead to a number that is in use.

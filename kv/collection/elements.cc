@@ -124,6 +124,7 @@ Request CollectionRun::ReadRoot() {
   constexpr size_t kMostPages = kMaxTransactionResultBytes / kPageBytes / 5;
   Transaction reads;
   asked_ = {key_};
+  mark_.reset();
   for (auto page = pages_.begin(); page != pages_.end();) {
     // Only elements are larger, and their pages never change.
     if (page->second.size() > 4 * kPageBytes) {
@@ -171,11 +172,39 @@ absl::Status CollectionRun::Add(Result&& result) {
   for (size_t n = 0; n < std::min(reads.size(), asked_.size()); ++n) {
     if (asked_[n] == key_) {
       root_ = std::move(reads[n].item());
+    } else if (asked_[n] == MarkKey()) {
+      mark_ = reads[n].item().version;
     } else {
       pages_[asked_[n]] = std::move(reads[n].value);
     }
   }
   return Evaluate();
+}
+
+std::string CollectionRun::MarkKey() const {
+  if (options_.part == Part::kNone) return "";
+  const uint64_t id = PageIdOf(root_.type, root_.value);
+  return id == 0 ? "" : PageKey(key_, id, 0);
+}
+
+// A commit writes the mark after the root, and every change rewrites the root.
+CollectionRun::State CollectionRun::state() const {
+  if (mark_.value_or(0) == 0) return State::kComplete;
+  return *mark_ >= root_.version ? State::kUnfinished
+                                 : State::kUnfinishedAndChanged;
+}
+
+std::optional<Step> CollectionRun::UpdateMark(Collection& all,
+                                              bool continues) const {
+  if (options_.part == Part::kMoreFollow &&
+      (!continues || state() == State::kUnfinished)) {
+    return Step{Action::kPut, all.ClaimSparePage(), "unfinished"};
+  }
+  if (options_.part == Part::kLast && continues &&
+      state() != State::kComplete) {
+    return Step{Action::kDelete, MarkKey()};
+  }
+  return std::nullopt;
 }
 
 absl::Status CollectionRun::Evaluate() {
@@ -189,8 +218,16 @@ absl::Status CollectionRun::Evaluate() {
         absl::StrCat("the key holds a ", NameOf(root_.type)));
   }
   Collection all(this, key_, type, options_.random);
+  const uint64_t own_seed = all.seed();
   if (continues) all.Load(root_.value);
+  // The collection of the first part has expired, or someone has replaced it.
+  done_ = options_.part != Part::kNone && !options_.replaces &&
+          (!continues || all.seed() != own_seed);
+  if (done_) return absl::OkStatus();
   use_(all);
+  if (std::string mark = MarkKey(); !mark.empty() && !mark_) {
+    wanted_.push_back(std::move(mark));
+  }
   Transaction next;
   next.comparisons = {{Comparison::Kind::kVersion, key_, root_.version}};
   std::vector<Step>& steps = next.branches[kThen];
@@ -202,7 +239,9 @@ absl::Status CollectionRun::Evaluate() {
   for (const std::string& page : asked_) steps.push_back({Action::kGet, page});
   if (!steps.empty()) return Send(next);
   if (!all.fault().empty()) return absl::DataLossError(all.fault());
-  done_ = !all.TakeChanged() || all.is_gone();
+  std::optional<Step> mark = UpdateMark(all, continues);
+  const bool finishes = mark && mark->action == Action::kDelete;
+  done_ = !(all.TakeChanged() || finishes) || all.is_gone();
   if (done_) return absl::OkStatus();
   Step& root = steps.emplace_back(Step{Action::kPut, key_, all.EncodeRoot()});
   root.options.Set(Option::kHash);
@@ -212,6 +251,7 @@ absl::Status CollectionRun::Evaluate() {
     root.options.Set(Option::kTtl, options_.ttl_ms);
   }
   all.AppendPageWrites(&steps);
+  if (mark) steps.push_back(*std::move(mark));
   commits_ = true;
   return Send(next);
 }

@@ -41,14 +41,26 @@ std::vector<Element> ReadElements(Collection& all, Collection::Span span,
 // Calls a function on the collection of a key until it has all the pages that
 // the function needs, and commits its changes. The caller sends Next() and
 // passes the result to Add().
+//
+// A large collection is written in parts. Until the last one it has a mark, so
+// that a later writer can tell it from a complete one. The first part
+// `replaces`, and all parts have the same `random`. A part does nothing if the
+// key no longer holds the collection of the first.
 class CollectionRun final : private PageSource {
  public:
+  enum class Part : uint8_t { kNone, kMoreFollow, kLast };
+  enum class State : uint8_t {
+    kComplete,
+    kUnfinished,
+    kUnfinishedAndChanged,  // by a writer that knows nothing of parts
+  };
   struct Options {
     // Of a write: the collection to create if the key does not exist.
     std::optional<ValueType> creates;
     bool replaces = false;  // whatever the key holds
     Millis ttl_ms = 0;      // of one that is created
     uint64_t random = 0;    // see Collection
+    Part part = Part::kNone;
   };
   // Only its last call counts.
   using Use = std::function<void(Collection&)>;
@@ -67,10 +79,14 @@ class CollectionRun final : private PageSource {
     return Evaluate();
   }
   const Item& root() const { return root_; }  // as it was last read
+  State state() const;  // likewise, if the run writes a part
 
  private:
   const std::string* FindPage(const std::string& key) override;
   absl::Status Evaluate();
+  // Empty if the root can have no mark, or the run ignores it.
+  std::string MarkKey() const;
+  std::optional<Step> UpdateMark(Collection& all, bool continues) const;
   absl::Status Send(const Transaction& transaction);
   Request ReadRoot();
 
@@ -78,6 +94,7 @@ class CollectionRun final : private PageSource {
   const Options options_;
   const Use use_;
   Item root_;
+  std::optional<Version> mark_;  // once it has been read; 0 if there is none
   std::map<std::string, std::string> pages_;
   std::vector<std::string> wanted_;
   std::vector<std::string> asked_;  // the gets of `next_`

@@ -88,6 +88,46 @@ class StoredCollections(unittest.TestCase):
         self.assertIn("jsonl", self.cluster.kv739("export", "--format", "csv", "--prefix", "c/list",
                                                   may_fail=True).stderr)
 
+    def import_list(self, parts: list[range], *options: str, cut: bool = False) -> str:
+        """Imports the numbers as c/list, and returns the messages. `cut` omits the list's end."""
+        lines = [{"key": "c/list", "type": "list", "offset": part.start,
+                  "elements": [[str(n)] for n in part], "more": cut or part is not parts[-1]}
+                 for part in parts]
+        (self.cluster.home / "list.jsonl").write_text("".join(json.dumps(x) + "\n" for x in lines))
+        (self.cluster.home / "bad").unlink(missing_ok=True)
+        result = self.cluster.kv739("import", "list.jsonl", "--skip-bad", "bad", *options,
+                                    may_fail=True)
+        return f"{result.stderr}exit {result.returncode}"
+
+    def test_import_if_absent_completes_the_list_of_an_interrupted_import(self) -> None:
+        # The first part has no pages, and the last one no elements.
+        parts = [range(0, 3), range(3, 1200), range(1200, 2000), range(2000, 2000)]
+        for written in 1, 2, 3:
+            with self.subTest(written):
+                self.clear()
+                self.import_list(parts[:written], cut=True)
+                self.assertEqual(self.client.call("LLEN", "c/list"), parts[written].start)
+                self.assertEqual(self.import_list(parts, "--if-absent"), "imported 1 key\nexit 0")
+                self.assertEqual(self.client.call("LRANGE", "c/list", 0, -1),
+                                 [b"%d" % n for n in range(2000)])
+                for _ in range(2):
+                    self.assertIn("1 already existed\nexit 0",
+                                  self.import_list(parts, "--if-absent"))
+                    self.client.call("RPOP", "c/list")
+                self.assertEqual(self.client.call("LLEN", "c/list"), 1998)
+
+    def test_import_if_absent_fails_if_a_client_has_changed_an_incomplete_list(self) -> None:
+        parts = [range(0, 1200), range(1200, 2000)]
+        self.clear()
+        self.import_list(parts[:1], cut=True)
+        self.client.call("LSET", "c/list", 700, "new")
+        self.assertRegex(self.import_list(parts, "--if-absent"),
+                         r"(?s)left .c/list. incomplete.*exit [^0]")
+        self.assertEqual(self.client.call("LINDEX", "c/list", 700), b"new")
+        self.client.call("RENAME", "c/list", "c/changed")
+        self.assertEqual(self.import_list(parts, "--if-absent"), "imported 1 key\nexit 0")
+        self.assertEqual(self.client.call("LLEN", "c/list"), 2000)
+
     def test_import_rejects_a_group_without_its_element(self) -> None:
         self.addCleanup(self.client.call, "DEL", "typo")
         (self.cluster.home / "typo.jsonl").write_text(json.dumps({

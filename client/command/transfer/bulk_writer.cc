@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/api/requests.h"
 #include "client/command/base/walk.h"
@@ -100,21 +101,36 @@ bool BulkWriter::EncodeSmall(Record* record) {
 
 bool BulkWriter::WriteElements(const Record& record) {
   bool creates = record.offset == 0;
-  if (creates) skips_collection_ = false;
+  if (creates) {
+    skips_collection_ = false;
+    collection_random_ = random_();
+  }
+  using Run = kv::CollectionRun;
   absl::Status status;
   int code = KV739_OK;
   absl::Span<const kv::Element> rest = record.elements;
   while (status.ok() && !skips_collection_) {
     const size_t count = ElementsOfCommit(rest);
-    kv::CollectionRun run(
-        record.key, {record.type, creates, TimeLeft(record), random_()},
-        [&](kv::Collection& all) {
-          // A collection that expired during the import stays expired.
-          const bool exists = run.root().version != 0;
-          skips_collection_ = creates ? options_.if_absent && exists : !exists;
-          if (!skips_collection_) AddElements(record, rest.first(count), all);
-        });
+    const Run::Part part = record.more || count < rest.size()
+                               ? Run::Part::kMoreFollow
+                               : Run::Part::kLast;
+    Run run(record.key,
+            {record.type, creates, TimeLeft(record), collection_random_, part},
+            [&](kv::Collection& all) {
+              skips_collection_ = creates && options_.if_absent &&
+                                  run.root().version != 0 &&
+                                  run.state() != Run::State::kUnfinished;
+              if (skips_collection_) return;
+              AddElements(record, rest.first(count), all);
+            });
     status = CompleteRun(client_, options_.timeout_ms, &run, &code);
+    if (status.ok() && skips_collection_ &&
+        run.state() == Run::State::kUnfinishedAndChanged) {
+      status = absl::FailedPreconditionError(absl::StrCat(
+          "an earlier import left ", Excerpt(record.key),
+          " incomplete, and a client has changed it since; delete or rename "
+          "that key, and import again"));
+    }
     creates = false;
     rest.remove_prefix(count);
     if (rest.empty()) break;

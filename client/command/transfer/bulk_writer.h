@@ -85,7 +85,8 @@ class BulkWriter {
   // Of the calling thread.
   std::vector<Record> batch_;
   size_t batch_bytes_ = 0;
-  bool skips_collection_ = false;  // the rest of the current one
+  bool skips_collection_ = false;   // the rest of the current one
+  uint64_t collection_random_ = 0;  // of all its parts
   std::mt19937_64 random_{(uint64_t{std::random_device()()} << 32) |
                           std::random_device()()};
   Clock::time_point next_batch_ = Clock::now();  // as the rate allows
