@@ -146,6 +146,13 @@ TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverAlthoughProbesSucceed) {
   EXPECT_GT(Run(options).sick_checks, 0u);
 }
 
+// The link fills 16 s after its server has begun to lead.
+TEST_F(WorldTest, ALeaderHandsOverWhenItsNarrowLinkFillsLate) {
+  const Result result = Simulate({.seed = 137005908, .seconds = 60});
+  EXPECT_EQ(result.failure, "");
+  EXPECT_GT(result.sick_checks, 0u);
+}
+
 // The majority needs that follower, whose pause had grown to ten seconds.
 TEST_F(WorldTest, AFollowerFetchesItsSnapshotAsSoonAsItsDiskHasRoom) {
   const Result result = Simulate({.seed = 136000394, .seconds = 60});

@@ -101,6 +101,13 @@ void Sickness::Check() {
   for (const auto& server : world_->servers()) {
     if (server->index() == sick_) continue;
     TryReadiness(server.get());
+    // A narrow link may fill much later. A change of leader does not show that.
+    const uint64_t ready_at = met_at_[IsReady(*server)];
+    if ((kind_ == Kind::kNarrowLink || kind_ == Kind::kNarrowLinks) &&
+        ready_by_ == 0 && ready_at != 0 &&
+        world_->now() - ready_at > longest_gap_) {
+      ready_by_ = world_->now() - longest_gap_ + kSickRecoveryNanos;
+    }
     if (world_->now() >= ready_by_) Require(IsReady(*server), 0);
   }
   world_->result().sick_checks += world_->now() >= recovered_by_;
@@ -134,11 +141,6 @@ void Sickness::TryReadiness(SimServer* server) {
       server::ServerState state{server->id(), server->maps()->Get(), {}};
       const auto reasons = server::WhyNotReady(state, std::move(stats));
       if (reasons.empty()) met_at_[IsReady(*server)] = world_->now();
-      if (!reasons.empty() && ready_by_ == 0 &&
-          met_at_[IsReady(*server)] != 0 &&
-          (kind_ == Kind::kNarrowLink || kind_ == Kind::kNarrowLinks)) {
-        ready_by_ = world_->now() + kSickRecoveryNanos;
-      }
       why_not_[IsReady(*server)] = absl::StrJoin(reasons, "; ");
     });
   });

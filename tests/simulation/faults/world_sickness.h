@@ -64,7 +64,7 @@ class Sickness {
   uint64_t longest_gap_ = 0;
   uint64_t sync_nanos_ = 0;         // of a slow disk
   uint64_t known_by_ = UINT64_MAX;  // 15 s after the sick server first leads
-  uint64_t ready_by_ = 0;  // 0: all have been ready since the sickness began
+  uint64_t ready_by_ = 0;  // 0: none has been unready for longer than the gap
   std::map<std::string, uint64_t> met_at_;
   std::map<std::string, std::string> why_not_;
 };
