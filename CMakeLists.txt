@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 4.4)
-project(kv739 VERSION 0.7.0 LANGUAGES C CXX)
-set(KV739_PRERELEASE "")  # "dev" between releases
+project(kv739 VERSION 0.8.0 LANGUAGES C CXX)
+set(KV739_PRERELEASE "dev")  # "dev" between releases
 
 # Who takes this project into another one (FetchContent) wants the library.
 if(PROJECT_IS_TOP_LEVEL)

@@ -126,10 +126,8 @@ int RunOnText(int kind, const char* key, kv739_slice value, char* buffer) {
     std::memcpy(buffer, text.c_str(), text.size() + 1);
     return 0;
   }
-  if (kind == KV739_GET) return FailAsNoText(KV739_E_TOO_SMALL, "the value");
-  // Below feature level 15, servers do not check it.
-  return FailAsNoText(KV739_E_UNKNOWN,
-                      "the write was applied, but the old value");
+  // A put with such an old value has been rejected above.
+  return FailAsNoText(KV739_E_TOO_SMALL, "the value");
 }
 
 int Init(const char* config) {

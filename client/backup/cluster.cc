@@ -46,18 +46,8 @@ absl::StatusOr<kv::BackupAnswer> AnswerOf(const kv::Result& result) {
 
 absl::StatusOr<kv::ClusterTraits> TraitsOf(
     const absl::StatusOr<kv::BackupAnswer>& answer) {
-  if (absl::IsInvalidArgument(answer.status())) return kv::ClusterTraits();
   if (!answer.ok()) return answer.status();
   return answer->traits;
-}
-
-absl::StatusOr<kv::BackupAnswer> AskForNamespaces(
-    absl::FunctionRef<
-        absl::StatusOr<kv::BackupAnswer>(const kv::BackupRequest&)>
-        ask) {
-  absl::StatusOr<kv::BackupAnswer> answer = ask(kv::ListNamespaces());
-  if (!absl::IsInvalidArgument(answer.status())) return answer;
-  return ask(kv::ListOldNamespaces());
 }
 
 absl::Status Stopped() { return absl::CancelledError("interrupted"); }

@@ -43,12 +43,6 @@ absl::StatusOr<kv::BackupAnswer> AnswerOf(const kv::Result& result);
 // From the answer to kv::AskTraits.
 absl::StatusOr<kv::ClusterTraits> TraitsOf(
     const absl::StatusOr<kv::BackupAnswer>& answer);
-// Asks group 0 for its namespaces. A server of 0.6.0 knows only the old
-// request.
-absl::StatusOr<kv::BackupAnswer> AskForNamespaces(
-    absl::FunctionRef<
-        absl::StatusOr<kv::BackupAnswer>(const kv::BackupRequest&)>
-        ask);
 absl::Status Stopped();
 // The same code, with `context` in front of the message.
 absl::Status Annotate(absl::string_view context, const absl::Status& status);

@@ -74,7 +74,7 @@ absl::Status CutMaker::UpdateLists() {
         {kMetadataGroup}, [&request](raft::GroupId) { return request; });
     return answers.ok() ? answers->begin()->second : answers.status();
   };
-  absl::StatusOr<kv::BackupAnswer> listed = AskForNamespaces(ask);
+  absl::StatusOr<kv::BackupAnswer> listed = ask(kv::ListNamespaces());
   if (!listed.ok()) return listed.status();
   namespaces_ = std::move(listed->namespaces);
   absl::StatusOr<kv::ClusterTraits> traits = TraitsOf(ask(kv::AskTraits()));

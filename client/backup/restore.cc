@@ -19,6 +19,24 @@
 namespace kv739::backup {
 namespace {
 
+// Returns how many the cluster has accepted, and warns of the others.
+absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain) {
+  uint64_t added = 0;
+  for (const std::string& token : chain.tokens) {
+    const absl::StatusOr<kv::BackupAnswer> answer =
+        cluster->Ask(kMetadataGroup, kv::RestoreToken{token});
+    if (!answer.ok()) return answer.status();
+    if (answer->rejection.empty()) {
+      ++added;
+    } else {
+      cluster->environment().OnWarning(
+          absl::StrCat("a token was left out: ",
+                       absl::Utf8SafeCHexEscape(answer->rejection)));
+    }
+  }
+  return added;
+}
+
 constexpr auto kFinishRestore = kv::ChangeRestore::Step::kFinish;
 constexpr auto kAbandonRestore = kv::ChangeRestore::Step::kAbandon;
 
@@ -157,7 +175,7 @@ class RestoreRun {
   absl::Status CheckRedisPrefix(const SourceSurvey& survey) {
     if (!survey.has_short_redis_keys && !survey.has_long_redis_keys)
       return absl::OkStatus();
-    // A backup program of 0.6.0 saves no traits.
+    // A backup that 0.6.0 has written has no traits.
     const kv::RedisPrefix needed = survey.has_long_redis_keys
                                        ? kv::RedisPrefix::kLong
                                        : source_.chain().traits.redis_prefix;
@@ -306,33 +324,14 @@ class RestoreRun {
 
 }  // namespace
 
-absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain) {
-  uint64_t added = 0;
-  for (const std::string& token : chain.tokens) {
-    const absl::StatusOr<kv::BackupAnswer> answer =
-        cluster->Ask(kMetadataGroup, kv::RestoreToken{token});
-    if (!answer.ok()) return answer.status();
-    if (answer->rejection.empty()) {
-      ++added;
-    } else {
-      cluster->environment().OnWarning(
-          absl::StrCat("a token was left out: ",
-                       absl::Utf8SafeCHexEscape(answer->rejection)));
-    }
-  }
-  return added;
-}
-
 absl::Status RestoreRevocations(Cluster* cluster, const Chain& chain) {
   if (chain.traits.revocations.empty()) return absl::OkStatus();
   const absl::StatusOr<kv::BackupAnswer> answer = cluster->Ask(
       kMetadataGroup, kv::RestoreRevocations{chain.traits.revocations});
-  if (!answer.ok() && !absl::IsInvalidArgument(answer.status()))
-    return answer.status();
-  if (!answer.ok() || !answer->rejection.empty()) {
+  if (!answer.ok()) return answer.status();
+  if (!answer->rejection.empty()) {
     cluster->environment().OnWarning(absl::StrCat(
-        "revoked certificates were left out: ",
-        answer.ok() ? answer->rejection : "some servers still run 0.6.0"));
+        "revoked certificates were left out: ", answer->rejection));
   }
   return absl::OkStatus();
 }

@@ -67,8 +67,6 @@ class RestoreTarget;
 absl::Status WriteStandbyStep(Cluster* cluster, RestoreSource* source,
                               RestoreTarget* target,
                               const RestoreOptions& options);
-// Returns how many the cluster has accepted, and warns of the others.
-absl::StatusOr<uint64_t> RestoreTokens(Cluster* cluster, const Chain& chain);
 // Only warns if the cluster cannot store them.
 absl::Status RestoreRevocations(Cluster* cluster, const Chain& chain);
 

@@ -64,9 +64,7 @@ absl::StatusOr<NamespaceList> PlanNamespaces(Cluster* cluster,
       CoveredNamespaces(cluster->environment(), source);
   if (covered.empty()) return missing;
   const absl::StatusOr<kv::BackupAnswer> target =
-      AskForNamespaces([cluster](const kv::BackupRequest& list) {
-        return cluster->Ask(kMetadataGroup, list);
-      });
+      cluster->Ask(kMetadataGroup, kv::ListNamespaces());
   if (!target.ok()) return target.status();
   for (const kv::NamespaceSettings& saved : covered) {
     const auto same = FindCounterpart(saved, target->namespaces);
@@ -91,17 +89,9 @@ absl::StatusOr<NamespaceList> PlanNamespaces(Cluster* cluster,
 absl::StatusOr<uint64_t> CreateNamespaces(Cluster* cluster,
                                           const NamespaceList& planned) {
   uint64_t created = 0;
-  for (kv::NamespaceSettings settings : planned) {
-    absl::StatusOr<kv::BackupAnswer> answer =
+  for (const kv::NamespaceSettings& settings : planned) {
+    const absl::StatusOr<kv::BackupAnswer> answer =
         cluster->Ask(kMetadataGroup, kv::RestoreNamespace{settings});
-    if (absl::IsInvalidArgument(answer.status()) && settings.HasLimit()) {
-      cluster->environment().OnWarning(absl::StrCat(
-          "namespace ", settings.name,
-          " is restored without its rate limits, because some servers still "
-          "run 0.6.0"));
-      settings.max_per_second = {};
-      answer = cluster->Ask(kMetadataGroup, kv::RestoreNamespace{settings});
-    }
     if (!answer.ok()) return answer.status();
     if (answer->rejection.empty()) {
       ++created;

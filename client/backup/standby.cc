@@ -65,7 +65,6 @@ class StandbyRun {
       return absl::FailedPreconditionError("the cluster is not a standby");
     const bool torn = IsTorn();
     status = CheckAtLeast(standby_.number);
-    if (status.ok() && job_.options.with_tokens) status = AddTokens();
     if (status.ok())
       status = Open({.step = StandbyChange::kOpen, .all = job_.incomplete});
     if (!status.ok()) return status;
@@ -202,14 +201,6 @@ class StandbyRun {
     const absl::StatusOr<kv::BackupAnswer> answer = cluster_.Ask(
         kMetadataGroup,
         kv::CopyTokens{standby_.term, facts_.restore.begun, chain.tokens});
-    if (absl::IsInvalidArgument(answer.status())) {
-      if (!std::exchange(is_of_old_release_, true)) {
-        environment_.OnWarning(
-            "the standby gets no tokens while some of its servers run 0.6.0; "
-            "until then, promote it with --with-tokens");
-      }
-      return absl::OkStatus();
-    }
     if (!answer.ok()) return answer.status();
     if (!answer->rejection.empty())
       return absl::FailedPreconditionError(answer->rejection);
@@ -337,9 +328,7 @@ class StandbyRun {
       if (!absl::IsDataLoss(chain.status())) return chain.status();
     }
     culprit_ = kv::kDelayOfGroups;
-    const auto listed = AskForNamespaces([this](const kv::BackupRequest& list) {
-      return cluster_.Ask(kMetadataGroup, list);
-    });
+    const auto listed = cluster_.Ask(kMetadataGroup, kv::ListNamespaces());
     if (!listed.ok()) return listed.status();
     const auto traits = TraitsOf(cluster_.Ask(kMetadataGroup, kv::AskTraits()));
     if (!traits.ok()) return traits.status();
@@ -443,15 +432,6 @@ class StandbyRun {
         "the newest restore point is ", number, ", not ", job_.at_least));
   }
 
-  // For a standby whose servers cannot replace their tokens yet.
-  absl::Status AddTokens() {
-    const std::optional<FileName> reached = planner_.Find(standby_.reached);
-    if (!is_of_old_release_ || !reached) return absl::OkStatus();
-    const absl::StatusOr<const Chain*> chain = planner_.LoadUpTo(*reached);
-    return chain.ok() ? RestoreTokens(&cluster_, **chain).status()
-                      : chain.status();
-  }
-
   // The point of a demotion may still be on its way to this storage.
   absl::Status ListAtLeast() {
     for (const uint64_t deadline = cluster_.Deadline();;) {
@@ -490,8 +470,8 @@ class StandbyRun {
     if (status.ok()) status = Change({StandbyChange::kPromote});
     if (!status.ok()) return status;
     culprit_ = kv::kDelayOfStorage;
-    if (read.ok() && (job_.options.with_tokens || awaited_ != standby_.reached))
-      read = LoadReached(/*whole=*/job_.options.with_tokens);
+    if (read.ok() && awaited_ != standby_.reached)
+      read = LoadReached(/*whole=*/false);
     if (read.ok()) read = ReachLastPoint();
     if (read.ok() || !Insists() || absl::IsCancelled(read) ||
         (culprit_ != kv::kDelayOfStorage && !job_.incomplete)) {
@@ -650,7 +630,6 @@ class StandbyRun {
   uint64_t takeover_at_ = 0;
   uint64_t stuck_at_ = cluster_.After(kLatePointMs);  // without another step
   bool has_loaded_ = false;                           // LoadReached()
-  bool is_of_old_release_ = false;  // the cluster has rejected kv::CopyTokens
   std::vector<std::string> revocations_;  // the last ones that it has sent
   std::string last_note_;
   std::string awaited_;  // the point whose chain AwaitFiles() has loaded

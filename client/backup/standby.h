@@ -13,7 +13,7 @@ struct StandbyJob {
   Environment* environment = nullptr;
   Repository* repository = nullptr;  // Demote() needs none
   Storage* scratch = nullptr;
-  // Of these, only `replace`, `with_tokens`, `patience_ms` and those for tests.
+  // Of these, only `replace`, `patience_ms` and those for tests.
   RestoreOptions options = {};
   uint64_t at_least = 0;
   bool force = false;

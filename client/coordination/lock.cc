@@ -83,7 +83,7 @@ void Lock::OnPlace(const Operation& ended) {
                        [self = shared_from_this()] { self->PollQueue(); });
     return;
   }
-  // An older server has no queues. Any other error also meets the put.
+  // The put meets the same error, and reports it.
   place_ = kv::QueuePlace::Decode(ended.result.value)
                .value_or(kv::QueuePlace{.state = State::kLeft});
   // This request may have arrived after the one that left.

@@ -113,10 +113,6 @@ void Engine::Route(const OperationPtr& operation) {
     return RouteInView(operation);
   }
   kv::Request& request = operation->mutable_request();
-  if (request.TakesTurn() && router_.map().feature_level < request.level()) {
-    request.turn = kv::Extension::Reserve::kNo;
-    request.key = request.As<kv::Transaction>()->first_key();
-  }
   FindSlot(router_.map(), operation.get());
   if (request.of_batch && MayGather(*operation)) {
     timers_.Disarm(operation.get());  // it may have waited for a map
@@ -130,8 +126,7 @@ void Engine::Route(const OperationPtr& operation) {
     operation->needs_leader = request.at_least == kv::kLeaderVersion;
   } else if (request.IsPaged() && RangeMerge::Applies(request, router_.map()))
       [[unlikely]] {
-    operation->merge =
-        std::make_unique<RangeMerge>(request, router_.map().feature_level);
+    operation->merge = std::make_unique<RangeMerge>(request);
   }
   Begin(operation);
 }

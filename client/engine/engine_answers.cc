@@ -6,7 +6,6 @@
 #include "client/engine/engine.h"
 #include "kv/base/plural.h"
 #include "kv/cluster/slot_route.h"
-#include "kv/request/roots.h"
 #include "kv/request/transaction.h"
 #include "raft/planted.h"
 #include "raft/probe.h"
@@ -208,8 +207,6 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
                  "the server's result of the transaction is malformed");
     return;
   }
-  if (kv::MayHaveRoots(answer) && request.extension == nullptr)
-    kv::HideRoots(!request.IsWrite(), &answer);
   if (request.scan != nullptr && request.scan->short_position &&
       !ShortenPosition(router_.map(), *request.scan, answer.page.get())) {
     FinishFailed(
@@ -219,7 +216,7 @@ void Engine::OnDone(const OperationPtr& operation, NodeIndex node,
     return;
   }
   if (request.IsSet()) {
-    // Servers of the first release tell all the same.
+    // The result must not depend on whether the server has read the key.
     answer.found = false;
     answer.value.clear();
   }

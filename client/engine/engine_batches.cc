@@ -48,8 +48,7 @@ bool Engine::MayGather(const Operation& operation) const {
   const kv::Request& request = operation.request;
   return request.HasKey() && !request.at_least &&
          request.extension == nullptr && !operation.IsCallersSession() &&
-         request.value.size() < kv::kLargeValueBytes &&
-         router_.map().feature_level >= kv::kBatchLevel;
+         request.value.size() < kv::kLargeValueBytes && router_.map().opened();
 }
 
 void Engine::SendGathered() {

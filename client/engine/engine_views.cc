@@ -62,8 +62,7 @@ void Engine::RouteInView(const OperationPtr& read) {
                       ? router_.GroupOf(read->slot)
                       : known.map->OwnerOf(read->slot);
   if (request.IsRange() || RangeMerge::Applies(request, *known.map)) {
-    read->merge =
-        std::make_unique<RangeMerge>(request, router_.map().feature_level);
+    read->merge = std::make_unique<RangeMerge>(request);
   }
   Begin(read);
 }

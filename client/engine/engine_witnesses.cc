@@ -59,7 +59,7 @@ bool Engine::MayUseWitnesses(const Operation& get, NodeIndex leader) const {
   const kv::Request& request = get.request;
   if (request.action != kv::Action::kGet || request.stale || request.InView() ||
       get.tried || pending_ - background_ > kMaxPendingWithWitnesses ||
-      router_.epoch() == 0 || router_.map().feature_level < kv::kWitnessLevel ||
+      router_.epoch() == 0 || !router_.map().opened() ||
       router_.AddressOf(leader) == options_.own_address) {
     return false;
   }

@@ -62,12 +62,11 @@ bool RangeMerge::Applies(const kv::Request& request,
              map.slots.end();
 }
 
-RangeMerge::RangeMerge(const kv::Request& request, uint32_t level)
+RangeMerge::RangeMerge(const kv::Request& request)
     : rest_(*request.scan),
       stale_(request.stale),
       extension_(request.extension),
       is_scan_(request.IsScan()) {
-  if (level < 15) rest_.counts = false;
   if (!is_scan_) return;
   rest_.to = kv::PrefixEnd(rest_.prefix);
   rest_.from = std::exchange(rest_.prefix, "");

@@ -33,9 +33,7 @@ class RangeMerge {
   };
 
   static bool Applies(const kv::Request& request, const kv::ClusterMap& map);
-  // `level` is the cluster's feature level.
-  explicit RangeMerge(const kv::Request& request,
-                      uint32_t level = kv::kFeatureLevel);
+  explicit RangeMerge(const kv::Request& request);
 
   bool is_scan() const { return is_scan_; }
   // One request for each group that may have keys of the range.

@@ -48,19 +48,11 @@ std::vector<kv::Result> RemoveUnsupported(uint32_t server_level,
 }
 
 void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                      std::string* payload, uint32_t server_level) {
+                      std::string* payload) {
   payload->clear();
   kv::AppendVarint(payload, batch.size());
   for (const Outgoing& out : batch) {
-    const kv::Request& request = out.operation->request;
-    if (server_level < kv::kFeatureLevel &&
-        request.options.Has(kv::Option::kLease)) [[unlikely]] {
-      kv::Request plain = request;  // there, no time to live counts downtime
-      plain.options.Clear(kv::Option::kLease);
-      kv::AppendRequest(plain, AttemptOf(out, now), payload);
-    } else {
-      kv::AppendRequest(request, AttemptOf(out, now), payload);
-    }
+    kv::AppendRequest(out.operation->request, AttemptOf(out, now), payload);
   }
 }
 

@@ -17,8 +17,7 @@ std::vector<kv::Result> RemoveUnsupported(uint32_t server_level,
                                           std::vector<Outgoing>* batch);
 // Replaces what is in `payload`, reusing its memory.
 void EncodeOperations(const std::vector<Outgoing>& batch, Instant now,
-                      std::string* payload,
-                      uint32_t server_level = kv::kFeatureLevel);
+                      std::string* payload);
 // Adds to `answers`. False, and nothing is added, when the payload is
 // malformed.
 bool DecodeAnswers(absl::string_view payload, std::vector<kv::Result>* answers);

@@ -195,8 +195,7 @@ bool ServerLink::SendBatch(Connection* connection, bool ask_map) {
     }
     uint8_t flags = 0;
     for (const Outgoing& out : batch) flags |= out.flags;
-    EncodeOperations(batch, Now(), connection->writer.payload()->own(),
-                     connection->server_level);
+    EncodeOperations(batch, Now(), connection->writer.payload()->own());
     sent = Send(connection, FrameType::kRequests, flags);
   }
   if (took_any) owner_->OnSent();

@@ -29,8 +29,8 @@ class Environment {
 
   // Asks all servers at once, without retries or redirects, and returns the
   // responses in the same order. A server's status is passed on unchanged. One
-  // that cannot be reached gives UNAVAILABLE or DEADLINE_EXCEEDED, and one of
-  // an earlier release UNIMPLEMENTED. Responses have up to
+  // that cannot be reached gives UNAVAILABLE or DEADLINE_EXCEEDED, and one that
+  // waits to start a new cluster UNIMPLEMENTED. Responses have up to
   // kv::kMaxRecoveryMessageBytes.
   virtual std::vector<absl::StatusOr<std::string>> Ask(
       const std::vector<Question>& questions, uint64_t timeout_ms) = 0;

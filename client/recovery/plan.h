@@ -90,8 +90,7 @@ struct Plan {
 // one that responds is enough. Every error has a sentence for the operator:
 //   INVALID_ARGUMENT     `lost` has an address that is not the cluster's
 //   FAILED_PRECONDITION  a lost server responds or is heard; no group has lost
-//                        its majority; the feature level is too low; no
-//                        survivor of a group is readable
+//                        its majority; no survivor of a group is readable
 //   UNAVAILABLE          a server that is not in `lost` does not respond
 // and those of Environment::Ask(), such as PERMISSION_DENIED.
 absl::StatusOr<Plan> MakePlan(Environment* environment,

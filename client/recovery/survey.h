@@ -46,7 +46,7 @@ absl::StatusOr<Survey> TakeSurvey(Environment* environment,
 
 // Whether asking again cannot help.
 bool IsFinal(const absl::Status& status);
-// Adds the server's name, and advice for one of an earlier release.
+// Adds the server's name, and explains UNIMPLEMENTED.
 absl::Status FailureAt(const std::string& server, const absl::Status& status);
 
 }  // namespace kv739::recovery

@@ -145,7 +145,7 @@ class StateMachine : public StateReader {
   // table.
   virtual std::shared_ptr<const SlotTable> slots() const = 0;
 
-  // The state of feature level 5 at applied(); by the thread that applies.
+  // The state at applied(); by the thread that applies.
   virtual const ClockState& clock() const = 0;
   virtual const OpenTransactions& transactions() const = 0;
   virtual const FeedWriter& feed() const = 0;
@@ -159,7 +159,7 @@ class StateMachine : public StateReader {
   virtual void KeepEvents(bool keep) = 0;
   virtual std::vector<StoredEvent> TakeEvents() = 0;
 
-  // The state of feature level 8; by the thread that applies.
+  // The state of the key index; by the thread that applies.
   virtual const IndexState& index() const = 0;
   virtual UsageTracker& usage() = 0;
 

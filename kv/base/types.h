@@ -44,11 +44,10 @@ enum class RedisPrefix : uint8_t {
 };
 
 // What this program knows, see ClusterMap::feature_level.
-//  15  a cluster opens without its absent servers
-inline constexpr uint32_t kFeatureLevel = 15;
+inline constexpr uint32_t kFeatureLevel = 16;
 // The previous release, which is the oldest that works beside this one.
-inline constexpr uint32_t kOldestLevel = 14;
-inline constexpr char kOldestRelease[] = "0.6.0";
+inline constexpr uint32_t kOldestLevel = 15;
+inline constexpr char kOldestRelease[] = "0.7.0";
 
 // What the bytes of a value mean. The numbers are on disk and on the wire.
 enum class ValueType : uint8_t {

@@ -13,7 +13,7 @@
 namespace kv739::kv {
 
 // Equal cluster files give equal ids, so only the pair identifies a cluster.
-// Generation 0, of a cluster below feature level 2, equals no other.
+// Generation 0, of a cluster that has not drawn one yet, equals no other.
 struct ClusterIdentity {
   uint64_t id = 0;
   uint64_t generation = 0;

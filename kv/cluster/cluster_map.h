@@ -188,8 +188,7 @@ struct ClusterMap {
   // False in a new cluster, and in one of an older release, until group 0 has
   // raised the level. See docs/internals/identity.md, "Opening a cluster".
   bool opened() const { return feature_level >= kOldestLevel; }
-  // Whether it can hold Redis ports, machines, keep_spares and revocations, and
-  // members can change their addresses.
+  // For replaying old logs: whether the map can hold the fields of format 14.
   bool stores_files() const { return feature_level >= 15; }
   // Earlier releases drew the generation only when all servers were connected.
   bool AllServersHaveRun() const {

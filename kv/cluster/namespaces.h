@@ -100,7 +100,6 @@ struct Namespace : NamespaceSettings {
 // Sorted by prefix, and no two prefixes overlap: FindByPrefix() applies.
 using Namespaces = std::vector<Namespace>;
 
-// Only feature level 15 can store such a list.
 bool AnyHasLimit(const auto& namespaces) {
   return std::ranges::any_of(namespaces, &NamespaceSettings::HasLimit);
 }

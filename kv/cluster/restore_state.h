@@ -133,7 +133,7 @@ struct ChangeStandby {
   std::vector<NamespaceSettings> namespaces = {};
   std::string delay = {};
 
-  // kBegin names Standby::primary in `delay`, where older servers ignore it.
+  // kBegin names Standby::primary in `delay`.
   ChangeStandby WithPrimary(uint64_t generation) const;
   uint64_t primary() const;
 

@@ -28,8 +28,11 @@ constexpr uint8_t kFormatWithOldValue = 2;
 // kOpenSession or a write with a session as above, then: flags [caller's id]
 // [sessions_from, of kOpenSession] [old value, as in format 2]
 constexpr uint8_t kFormatWithCaller = 3;
-// kDirectory as in format 1, for Command::stops_old_servers.
-constexpr uint8_t kStoppingFormat = 4;
+// kDirectory as in format 1, for a Command::stops_below of 15 and of 16.
+constexpr uint8_t kFormatOfLevel15 = 4;
+constexpr uint8_t kFormatOfLevel16 = 5;
+static_assert(kFeatureLevel == 16,
+              "add a format at which the previous release stops");
 constexpr uint8_t kJoinsHashesBit = 0x80;  // added to any of these formats
 constexpr uint8_t kTakesValueBit = 0x40;   // and at most one of these
 constexpr uint8_t kTakesTextBit = 0x20;
@@ -149,7 +152,8 @@ void AppendCaller(const Command& c, std::string* out) {
 uint8_t CommandFormat(const Command& c) {
   if (c.caller) return kFormatWithCaller;
   if (c.old) return kFormatWithOldValue;
-  return c.stops_old_servers ? kStoppingFormat : kFormat;
+  if (c.stops_below == 0) return kFormat;
+  return c.stops_below == 15 ? kFormatOfLevel15 : kFormatOfLevel16;
 }
 
 bool DecodeCommandFields(Reader* in, Command* c) {
@@ -324,14 +328,16 @@ absl::Status DecodeCommand(absl::string_view bytes, Command* command) {
                    : (format & kTakesTextBit) != 0 ? Takes::kText
                                                    : Takes::kNothing;
   format &= ~(kJoinsHashesBit | kTakesBits[std::to_underlying(command->takes)]);
-  if (format < kFormat || format > kStoppingFormat) {
+  if (format < kFormat || format > kFormatOfLevel16) {
     return absl::InvalidArgumentError("command has an unknown format");
   }
   if (!in.Byte(&op)) return absl::InvalidArgumentError("truncated command");
   command->op = static_cast<Op>(op);
-  command->stops_old_servers = format == kStoppingFormat;
+  command->stops_below = format == kFormatOfLevel15   ? 15
+                         : format == kFormatOfLevel16 ? 16
+                                                      : 0;
   if (!DecodeCommandFields(&in, command) ||
-      (format == kStoppingFormat && command->op != Op::kDirectory) ||
+      (command->stops_below != 0 && command->op != Op::kDirectory) ||
       (format == kFormatWithOldValue && !DecodeOldValue(&in, command)) ||
       (format == kFormatWithCaller && !DecodeCaller(&in, command)) ||
       !in.done()) {

@@ -107,9 +107,9 @@ struct Command {
   // not as `takes` says. A delete or a failed condition returns the type.
   // Takes::kNothing turns all this off.
   Takes takes = Takes::kNothing;
-  // Of kDirectory: a release below feature level 15 stops at this entry. It
-  // would otherwise skip a change that it does not know, and diverge.
-  bool stops_old_servers = false;
+  // Of kDirectory: 0, 15 or 16. A release below this feature level stops at the
+  // entry. It would otherwise skip a change that it does not know, and diverge.
+  uint8_t stops_below = 0;
 };
 
 // A restore's transaction, or an extended one that has only blind puts.

@@ -64,7 +64,7 @@ struct RaiseGroupLevel {
 
 // Replaces the record of the backups that the cluster was restored from.
 struct SetRestoredBackups {
-  std::vector<uint64_t> backups;  // as in RestoredFrom, oldest first
+  std::vector<uint64_t> backups;  // their ids, oldest first
 
   static auto Fields(auto& self) { return std::tie(self.backups); }
 };

@@ -39,8 +39,9 @@ struct BackupRequestCheck {
   bool operator()(const RestoreNamespace& restored) const {
     return CheckNamespace(restored.settings).ok();
   }
-  bool operator()(const RestoredFrom& from) const {
-    return !from.backups.empty() && (from.add || !from.replaces_all_keys);
+  template <size_t kNumber>
+  bool operator()(const RetiredRequest<kNumber>& /*retired*/) const {
+    return false;
   }
   bool operator()(const ChangeStandby& change) const {
     return change.target.size() + change.delay.size() <= kMaxKeyBytes;

@@ -129,8 +129,7 @@ struct RestoreToken {
   static auto Fields(auto& self) { return std::tie(self.encoded); }
 };
 
-// For group 0 of a standby: these take the place of all its tokens. Like the
-// next two, it is INVALID_ARGUMENT below feature level 15.
+// For group 0 of a standby: these take the place of all its tokens.
 struct CopyTokens {
   uint64_t term = 0;  // of the standby
   uint64_t step = 0;  // the id of its last restore
@@ -141,8 +140,7 @@ struct CopyTokens {
   }
 };
 
-// What a restore point holds of the metadata, beside tokens and namespaces. A
-// cluster below feature level 15 has the defaults.
+// What a restore point holds of the metadata, beside tokens and namespaces.
 struct ClusterTraits {
   std::vector<std::string> revocations;  // ids of certificates, sorted
   RedisPrefix redis_prefix = RedisPrefix::kShort;
@@ -169,10 +167,6 @@ struct RestoreRevocations {
 struct ListNamespaces {
   static auto Fields(auto& /*self*/) { return std::tie(); }
 };
-// The same without their rate limits, which 0.6.0 cannot read.
-struct ListOldNamespaces {
-  static auto Fields(auto& /*self*/) { return std::tie(); }
-};
 
 // For group 0: adds a namespace, unless its name or its prefix is in use.
 struct RestoreNamespace {
@@ -182,31 +176,24 @@ struct RestoreNamespace {
 };
 
 // For group 0: the cluster takes the prefix of the keys that it is given.
-// INVALID_ARGUMENT below feature level 15.
 struct AdoptRedisPrefix {
   RedisPrefix prefix = RedisPrefix::kShort;
 
   static auto Fields(auto& self) { return std::tie(self.prefix); }
 };
 
-// Programs of 0.6.0 send it, and do without it after INVALID_ARGUMENT. It only
-// keeps its number.
-struct RestoredFrom {
-  std::vector<uint64_t> backups;
-  bool add = false;
-  bool replaces_all_keys = false;  // so earlier restores no longer count
-
-  static auto Fields(auto& self) {
-    return std::tie(self.backups, self.add, self.replaces_all_keys);
-  }
+// Keeps the later requests at their numbers. It is never valid.
+template <size_t kNumber>
+struct RetiredRequest {
+  static auto Fields(auto& /*self*/) { return std::tie(); }
 };
 
-// ChangeRestore is for group 0 too, and answers with ClusterFacts. So does
-// ChangeStandby, whose answers alone have RestoreState::standby at their end.
+// ChangeRestore and ChangeStandby are for group 0 too, and answer with
+// ClusterFacts.
 using BackupRequest =
     std::variant<DescribeCluster, HoldFeed, CutRound, AskChecksums, RaiseFloor,
-                 ChangeRestore, RestoreToken, ListOldNamespaces,
-                 RestoreNamespace, RestoredFrom, MakeCut, ChangeStandby,
+                 ChangeRestore, RestoreToken, RetiredRequest<7>,
+                 RestoreNamespace, RetiredRequest<9>, MakeCut, ChangeStandby,
                  CopyTokens, AskTraits, RestoreRevocations, AdoptRedisPrefix,
                  ListNamespaces>;
 
@@ -309,8 +296,7 @@ struct BackupAnswer {
   // Of AskChecksums: the replicas that have responded and know the entry.
   std::vector<ReplicaChecksum> checksums;
   uint32_t voters = 0;
-  // Of ListNamespaces, MakeCut and AskTraits. They follow the fields, so
-  // that older programs can read all other answers.
+  // Of ListNamespaces, MakeCut and AskTraits. They follow the fields.
   std::vector<NamespaceSettings> namespaces = {};
   GroupCuts cuts = {};
   ClusterTraits traits = {};

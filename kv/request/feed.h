@@ -61,8 +61,8 @@ struct FeedRequest {
   Version after = 0;
   // Unless 0, the only event wanted is the kArrived of this move.
   uint64_t arrival = 0;
-  // Of a backup, from feature level 6 on. It has a subscription of its own, and
-  // reads all groups whatever the prefix is.
+  // Of a backup. It has a subscription of its own, and reads all groups
+  // whatever the prefix is.
   bool for_backup = false;
 };
 std::string EncodeBody(const FeedRequest& request);

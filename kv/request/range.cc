@@ -52,7 +52,7 @@ const char* AdviceFor(RangeMethod method) {
            "built; that pauses while a server is short of disk space";
   }
   return "each page searched all slots, because these keys have no index; turn "
-         "storage.key_index on, and upgrade all servers";
+         "storage.key_index on";
 }
 
 }  // namespace kv739::kv

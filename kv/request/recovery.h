@@ -80,8 +80,7 @@ struct AdoptOwners {
   static auto Fields(auto& self) { return std::tie(self.id, self.group); }
 };
 
-// FAILED_PRECONDITION if the server hears from one of these. Servers before
-// 0.6.0 respond with INVALID_ARGUMENT.
+// FAILED_PRECONDITION if the server hears from one of these.
 struct CheckLost {
   std::vector<raft::NodeId> lost;
 

@@ -98,7 +98,7 @@ struct RequestBody {
 inline constexpr size_t kMaxTextBytes = 2048;
 
 // Which old value the caller of a put can take. If the key has another, the put
-// fails without effect, from feature level 15 on.
+// fails without effect.
 enum class Takes : uint8_t {
   kValue,    // no collection, except a hash that fits into a value
   kText,     // also at most kMaxTextBytes, and no NUL
@@ -147,7 +147,6 @@ struct Request : Step {
     return extension != nullptr ? extension->reserve : turn;
   }
   bool TakesTurn() const { return turn != Extension::Reserve::kNo; }
-  uint32_t level() const { return TakesTurn() ? kBatchLevel : Step::level(); }
   bool IsOfPieces() const {
     return extension != nullptr && extension->IsOfPieces();
   }

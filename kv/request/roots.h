@@ -11,12 +11,11 @@ inline bool MayHaveRoots(const Result& result) {
   return result.type != ValueType::kBytes || result.transaction != nullptr;
 }
 
-// For the result of a request without an extension. Servers call it, and so
-// does the library, because servers of 0.6.0 do not.
+// For the result of a request without an extension.
 //
 // A read fails with Code::kWrongType. A write of one key keeps only the type. A
-// transaction that writes has a root only below feature level 15, and fails
-// with Code::kUnknown.
+// transaction that writes has a root only if its entry is from before feature
+// level 15, and fails with Code::kUnknown.
 void HideRoots(bool of_read, Result* result);
 
 }  // namespace kv739::kv

@@ -34,7 +34,7 @@ struct ScanRequest {
   uint32_t max_keys = 0;
   uint32_t max_bytes = 0;
   bool keys_only = false;
-  bool one_slot = false;  // the page ends with `slot`; from feature level 5
+  bool one_slot = false;  // the page ends with `slot`
   // A range has the keys of [from, to), and uses neither `slot` nor `prefix`.
   std::string to;  // empty: no upper bound
   bool reverse = false;

@@ -141,11 +141,6 @@ enum class Action : uint8_t {
   kTerms = 24,
 };
 
-// The feature level of batches, and of Request::turn.
-inline constexpr uint32_t kBatchLevel = 15;
-// That of gets which their client confirms.
-inline constexpr uint32_t kWitnessLevel = 15;
-
 struct ActionRow {
   enum class Kind : uint8_t {
     kRead,          // of one key
@@ -297,22 +292,17 @@ constexpr ActionRow Describe(Action action) {
               .role = Role::kReader,
               .options = MaskOf(Option::kView)};
     case Action::kWriteBatch:
-      return {.name = "write_batch",
-              .kind = kBatch,
-              .timed = true,
-              .level = kBatchLevel};
+      return {.name = "write_batch", .kind = kBatch, .timed = true};
     case Action::kReadBatch:
       return {.name = "read_batch",
               .kind = kBatch,
               .role = Role::kReader,
-              .level = kBatchLevel,
               .variant_name = "read_batch_stale"};
     case Action::kTerms:
       return {.name = "terms",
               .kind = kTermQuestion,
               .role = Role::kReader,
-              .takes_value = true,
-              .level = kWitnessLevel};
+              .takes_value = true};
   }
   return {};
 }

@@ -47,8 +47,7 @@ namespace kv739::server {
 class ClientSockets;
 class SlowLog;
 
-// A notice travels as a pulse with this prefix. Earlier releases ignore it,
-// because it is longer than their pulses.
+// A notice travels as a pulse with this prefix.
 inline constexpr char kNoticePrefix[] = "sentinel:";
 
 // What Host needs of the node around it; all must outlive it.

@@ -89,7 +89,7 @@ absl::StatusOr<bool> AddressKeeper::Step() {
       return false;
     }
   } else if (!is_here) {
-    if (had_arrived || node->address != from_ || !map->stores_files()) {
+    if (had_arrived || node->address != from_ || !map->opened()) {
       return MovedAwayError(self.address, node->address);
     }
     const MoveReplies said = replies();

@@ -288,7 +288,7 @@ void Startup::Resume() {
 }
 
 bool Startup::MayChangeAddresses() const {
-  if (saved_ == nullptr || !saved_->stores_files() || !initialized_ ||
+  if (saved_ == nullptr || !saved_->opened() || !initialized_ ||
       options_.discovery) {
     return false;
   }
@@ -705,7 +705,7 @@ void Startup::FailAsElsewhere() {
     advice =
         "; it began as a single server, so start it without a cluster file, or "
         "use an empty data directory";
-  } else if (saved_ != nullptr && !saved_->stores_files()) {
+  } else if (saved_ != nullptr && !saved_->opened()) {
     advice = "; a server can change its address once all have been upgraded";
   }
   Fail(WrongDirectory(absl::StrCat(Owner(), ", not to ", listen(), advice)));

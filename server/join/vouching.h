@@ -29,8 +29,7 @@ namespace kv739::server {
 // orders, and still have the same voucher.
 kv::Address VoucherOf(const kv::ClusterMap& own);
 
-// Returns whether the replies allow vouching. Earlier releases reserve no
-// incarnation, and need all servers to connect to each other.
+// Returns whether the replies allow vouching.
 bool MayVouch(absl::Span<const Asked> asked);
 
 // Returns the incarnations that two rounds with the same servers agree on.

@@ -5,7 +5,6 @@
 //
 //   the map and the servers show              | what follows
 //   ------------------------------------------+---------------------------------
-//   feature level 0                           | nothing, until it rises
 //   a group that is to go, without slots      | closed after retire_ticks, or
 //                                             | lost_ticks without a majority
 //                                             | or while servers are leaving

@@ -20,8 +20,7 @@ std::vector<kv::DirectoryChange> OwnReports(
     const std::string& machine) {
   std::vector<kv::DirectoryChange> changes;
   const kv::NodeInfo* const node = map.FindNode(self);
-  if (!map.stores_files() || node == nullptr ||
-      node->state == kv::NodeState::kLeft) {
+  if (!map.opened() || node == nullptr || node->state == kv::NodeState::kLeft) {
     return changes;
   }
   const auto line =

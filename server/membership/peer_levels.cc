@@ -37,11 +37,7 @@ std::optional<kv::DirectoryChange> PeerLevels::Decide(
     raise.level = std::min(raise.level, it->second);
   }
   if (map.has_unseen_servers) return kv::NoteAllHaveRun{};
-  // The previous release cannot apply a raise that leaves servers out.
-  if (raise.level <= map.feature_level ||
-      (raise.some_absent && raise.level < kv::kFeatureLevel)) {
-    return std::nullopt;
-  }
+  if (raise.level <= map.feature_level) return std::nullopt;
   return raise;
 }
 

@@ -264,7 +264,6 @@ absl::Status EndStateSearch::SecureOtherGroups() {
       position[group] = i;
     }
   }
-  // Below feature level 1 no group can be closed.
   for (Group& group : groups_) {
     if (group.touched && !group.closed && !CanClose(group)) {
       order.push_back(&group);

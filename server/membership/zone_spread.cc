@@ -220,8 +220,7 @@ std::vector<raft::NodeId> ChooseNewGroup(
 }
 
 bool SpreadsOverHosts(const kv::ClusterMap& map) {
-  return map.feature_level >= kv::kOldestLevel &&
-         kv::HostsWithoutZones(map) >= 3;
+  return map.opened() && kv::HostsWithoutZones(map) >= 3;
 }
 
 std::string HostRiskNotice(const kv::ClusterMap& map, const std::string& host) {

@@ -104,7 +104,7 @@ void NodeReplication::ReportOwnFiles(const kv::ClusterMap& map) {
   }
   // Only the leader's proposal counts, so the value changes only with it.
   const uint32_t spares = file.keep_spares.value_or(map.keep_spares);
-  if (map.stores_files() && spares != map.keep_spares) {
+  if (map.opened() && spares != map.keep_spares) {
     host_->ProposeDirectoryChange(kv::SetKeptSpares{spares},
                                   [](const DirectoryAnswer&) {});
   }

@@ -51,8 +51,7 @@ struct NodeMessage {
   std::string payload;
 };
 // Larger ones are dropped by the sender and end the stream at the receiver.
-// It holds the largest transaction with its results. Below feature level 11 it
-// is 8 MiB, and below level 5 it is 1 MiB.
+// It holds the largest transaction with its results.
 inline constexpr uint64_t kMaxNodeMessageBytes = 24 << 20;
 
 class Transport {

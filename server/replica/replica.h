@@ -174,7 +174,8 @@ class Replica {
   void WatchNodes(const NodePulse& nodes);
   // Of the directory's leader: opens the cluster, and raises its level.
   void RaiseLevel(const kv::ClusterMap& map, const PeerLevels& levels);
-  void ProposeChange(const kv::DirectoryChange& change, bool stops_old_servers);
+  void ProposeChange(const kv::DirectoryChange& change,
+                     uint8_t stops_below = 0);
   // Of the directory's leader: the next step towards groups that fit the
   // servers, with equal numbers of slots.
   void Plan(const kv::ClusterMap& map, uint64_t now_ticks,

@@ -32,7 +32,7 @@ void Replica::Keep(const kv::ClusterMap& map,
     if (core_->applied() < core_->last_index()) return;  // the log may have it
     // A new cluster: what the servers' files agree on becomes the directory.
     creates_cluster_ = true;
-    ProposeChange(kv::Bootstrap{map}, /*stops_old_servers=*/false);
+    ProposeChange(kv::Bootstrap{map});
     RaiseLevel(map, directory->levels());
     return;
   }
@@ -105,19 +105,21 @@ void Replica::RaiseLevel(const kv::ClusterMap& map, const PeerLevels& levels) {
   if (raise != nullptr) {
     raise->generation = context_.random->Next() | 1;
     raise->await_restore = options_.await_restore;
-    raise->is_new = creates_cluster_ && raise->level >= 15;
+    raise->is_new = creates_cluster_;
   }
-  ProposeChange(*change, raise != nullptr && raise->some_absent);
+  // An absent server may return with a release that lacks the level.
+  ProposeChange(*change,
+                raise != nullptr && raise->some_absent ? raise->level : 0);
 }
 
 void Replica::ProposeChange(const kv::DirectoryChange& change,
-                            bool stops_old_servers) {
+                            uint8_t stops_below) {
   const std::string encoded = kv::EncodeDirectoryChange(change);
   // After a failure, the next Keep() decides again.
   writes_
       .ProposeNow({.op = kv::Op::kDirectory,
                    .value = encoded,
-                   .stops_old_servers = stops_old_servers})
+                   .stops_below = stops_below})
       .IgnoreError();
 }
 

@@ -154,7 +154,7 @@ class ReplicaTask {
   virtual void OnRoleChanged(bool /*leads*/) {}
   // An entry of TaskType::op was applied, and no later entry yet.
   virtual void OnApplied(const kv::ApplyResult& /*result*/) {}
-  // Entries were applied in a group that has used feature level 5.
+  // Entries were applied in a group whose clock has been set.
   virtual void OnProgress() {}
   // A client's request of TaskType::kind. The task must answer it.
   // NOLINTNEXTLINE(performance-unnecessary-value-param): overrides keep it

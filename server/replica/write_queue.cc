@@ -18,8 +18,6 @@ namespace {
 // More writes than this are worth a message and a log write of their own.
 constexpr size_t kMaxGathered = 256;
 constexpr uint64_t kMaxGatheredBytes = 256 << 10;
-// The feature level of kv::Command::takes.
-constexpr uint32_t kCheckedResultsLevel = 15;
 
 bool PassesPause(const Operation& write) {
   return write.action == kv::Action::kControl &&
@@ -123,14 +121,7 @@ void WriteQueue::Enqueue(Operation&& write) {
 }
 
 void WriteQueue::Request(Operation&& write) {
-  if (write.IsTimed()) {
-    timed_writes_wait_ = true;
-    // Replicas of the previous release could not decode it.
-    if (write.options.Has(kv::Option::kLease) &&
-        replica_.maps->Get()->feature_level < kv::kFeatureLevel) {
-      write.options.Clear(kv::Option::kLease);
-    }
-  }
+  if (write.IsTimed()) timed_writes_wait_ = true;
   ++enqueued_;
   if (write.share.cost == 0) write.share.cost = kv::Pacer::ShareOf(write).cost;
   backlog_.Start(write.share, replica_.loop->turn());
@@ -166,18 +157,13 @@ absl::StatusOr<raft::LogPosition> WriteQueue::ProposeWrites(
   std::vector<kv::Command> commands;
   commands.reserve(writes.size());
   const uint64_t wall = replica_.clock->WallMillis();
-  if (!checks_results_) [[unlikely]] {
-    checks_results_ =
-        replica_.maps->Get()->feature_level >= kCheckedResultsLevel;
-  }
   for (const Operation& operation : writes) {
     kv::Command& command =
         commands.emplace_back(kv::CommandOf(operation, versions_.Next(wall)));
     command.joins_hashes = operation.IsOwn() ? operation.joins_hashes
                                              : operation.extension == nullptr &&
                                                    kv::TakesSession(command.op);
-    if (command.joins_hashes && checks_results_)
-      command.takes = operation.takes;
+    if (command.joins_hashes) command.takes = operation.takes;
     if (kv::IsTimed(command.op)) [[unlikely]] {
       command.now = now;
       command.weight = operation.weight;

@@ -189,7 +189,6 @@ class WriteQueue {
   // Of this turn, and of those before it while they gather.
   OperationQueue requested_;
   bool timed_writes_wait_ = false;  // among them
-  bool checks_results_ = false;     // all servers know kv::Command::takes
   uint64_t enqueued_ = 0;
   std::optional<uint64_t> pause_ends_nanos_;
   WriteGathering::Writes counted_;

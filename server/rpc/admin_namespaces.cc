@@ -12,14 +12,7 @@ namespace {
 
 using NamespacePlan = absl::StatusOr<kv::DirectoryChange>;
 
-absl::Status LimitsNeedUpgrade() {
-  return absl::FailedPreconditionError(
-      "rate limits need feature level 15, but some servers still run 0.6.0; "
-      "upgrade them first");
-}
-
-NamespacePlan PlanNamespaceAddition(const kv::ClusterMap& map,
-                                    const v1::NamespaceSettings& given) {
+NamespacePlan PlanNamespaceAddition(const v1::NamespaceSettings& given) {
   const kv::NamespaceSettings settings = {
       .name = given.name(),
       .prefix = given.prefix(),
@@ -30,7 +23,6 @@ NamespacePlan PlanNamespaceAddition(const kv::ClusterMap& map,
       .max_ttl_ms = given.max_ttl_ms(),
       .max_per_second = {given.max_keys_per_second(),
                          given.max_bytes_per_second()}};
-  if (settings.HasLimit() && !map.stores_files()) return LimitsNeedUpgrade();
   absl::Status valid = kv::CheckNamespace(settings);
   if (!valid.ok()) return valid;
   return kv::AddNamespace{settings};
@@ -73,7 +65,6 @@ NamespacePlan PlanNamespaceChange(const kv::ClusterMap& map,
       all_known = false;
     }
   }
-  if (change.NamesLimit() && !map.stores_files()) return LimitsNeedUpgrade();
   if (all_known && !request.fields().empty()) return change;
   return absl::InvalidArgumentError(
       "the fields to change must be one or more of sorted, max_keys, "
@@ -85,9 +76,10 @@ NamespacePlan PlanNamespaceChange(const kv::ClusterMap& map,
 
 void AdminService::AddNamespace(
     UnaryCall<v1::AddNamespaceRequest, v1::AddNamespaceResponse>* call) {
-  Change(call, [given = call->request().settings()](const kv::ClusterMap& map) {
-    return PlanNamespaceAddition(map, given);
-  });
+  Change(call,
+         [given = call->request().settings()](const kv::ClusterMap& /*map*/) {
+           return PlanNamespaceAddition(given);
+         });
 }
 
 void AdminService::ChangeNamespace(

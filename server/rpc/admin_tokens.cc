@@ -67,11 +67,8 @@ void AdminService::RevokeCertificates(
       std::ranges::to<std::set<std::string>>(call->request().ids());
   Change(call,
          [change = kv::AddRevocations{{ids.begin(), ids.end()}}](
-             const kv::ClusterMap& map) -> absl::StatusOr<kv::DirectoryChange> {
-           if (!map.stores_files()) {
-             return absl::FailedPreconditionError(
-                 "some servers still run 0.6.0; upgrade them first");
-           }
+             const kv::ClusterMap& /*map*/)
+             -> absl::StatusOr<kv::DirectoryChange> {
            absl::Status sound = kv::CheckRevocations(change.ids);
            if (!sound.ok()) return sound;
            return change;

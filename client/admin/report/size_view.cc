@@ -28,7 +28,7 @@ void AddToSum(const std::optional<SizeView>& part,
 }
 
 void AddServerSize(const v1::GetStatusResponse& said, ServerView* server) {
-  if (!said.has_resources()) return;  // an older server
+  if (!said.has_resources()) return;
   server->resources = said.resources();
   server->size.emplace();
   for (const v1::ReplicaStatus& replica : said.replicas()) {

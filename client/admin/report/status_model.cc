@@ -710,9 +710,7 @@ ClusterView BuildView(const ClusterAnswers& answers,
     view.epoch = answers.map->epoch();
     view.feature_level = answers.map->feature_level();
     if (const auto size = answers.map->group_size()) view.group_size = size;
-    // Below feature level 15, only the cluster files have it.
-    view.keep_spares = view.feature_level >= 15 ? answers.map->keep_spares()
-                                                : file.keep_spares.value_or(0);
+    view.keep_spares = answers.map->keep_spares();
     view.generation = answers.map->generation();
     AddServerProblems(&view);
     AddWarnings(answers, &view);

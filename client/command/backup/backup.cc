@@ -342,8 +342,6 @@ void AddPromoteOptions(CLI::App* verb, BackupArguments* a) {
       "Open the newest intact point, even if the primary seems to run");
   verb->add_flag("--incomplete", a->incomplete,
                  "Even if the standby is between two restore points");
-  verb->add_flag("--with-tokens", a->with_tokens,
-                 "Also copy tokens to a standby that 0.6.0 has kept");
   AddTempDir(verb, a);
   AddStorageOptions(verb, a);
   verb->footer(

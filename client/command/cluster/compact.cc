@@ -35,9 +35,7 @@ ExitCode ReportCompactFailure(Context& context, const ServerAnswer& server,
           ? kUnreachable
           : kNo;
   context.Fail(code, absl::StrCat("cannot compact ", server.address, ": ",
-                                  absl::IsUnimplemented(status)
-                                      ? "its version is too old; upgrade it"
-                                      : status.message()));
+                                  status.message()));
   return code;
 }
 

@@ -154,15 +154,10 @@ class Leaving {
           absl::StrCat("the cluster has not confirmed the request: ",
                        status.message(), "; run the same command again"));
     }
-    return FailRequest(
-        context_,
-        arguments_.undo ? "cannot undo the removal"
-                        : "the removal was rejected",
-        absl::IsUnimplemented(status)
-            ? absl::UnimplementedError(
-                  "the leader of group 0 runs a release without removal plans; "
-                  "upgrade it, or remove one server at a time")
-            : status);
+    return FailRequest(context_,
+                       arguments_.undo ? "cannot undo the removal"
+                                       : "the removal was rejected",
+                       status);
   }
 
   int Follow() {

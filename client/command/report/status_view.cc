@@ -335,7 +335,6 @@ std::string StatusText(const ClusterView& view, bool use_color) {
   for (const ServerView& server : view.servers) {
     known = std::max(known, server.feature_level);
   }
-  // Servers of the first release know of no levels.
   if (known > 0) {
     absl::StrAppend(
         &text, "\nfeature level ", view.feature_level,

@@ -606,10 +606,7 @@ std::vector<Route> AdminRoutes(Services* s) {
        .summary = "Add a namespace, unless it exists with these settings",
        .parameters = {kName},
        .body = "NewNamespace",
-       .responses = {applied,
-                     {409,
-                      "The name or the prefix is in use, or the cluster is "
-                      "below feature level 8"}}},
+       .responses = {applied, {409, "The name or the prefix is in use"}}},
       {.method = "PATCH",
        .path = "/v1/namespaces/{name}",
        .access = Access::kAdmin,

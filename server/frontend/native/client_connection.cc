@@ -60,7 +60,7 @@ void ClientConnection::BeginStop() {
 }
 
 void ClientConnection::SendAway() {
-  if (!greeted_) return;  // a client of 0.6.0 would fall back to gRPC
+  if (!greeted_) return;  // it has no operation to send elsewhere yet
   {
     const std::lock_guard lock(mutex_);
     sent_away_ = true;

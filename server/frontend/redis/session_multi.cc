@@ -106,11 +106,8 @@ std::string Session::FailedExec(size_t commands, std::string error) const {
 
 // Those that it may read. A script may read any key.
 std::vector<WatchedKey> Session::WatchedKeysOf(const Call& call) const {
-  // A leader below this feature level would take the command for an EXEC.
-  constexpr uint32_t kLevel = 15;
-  const EngineOptions& options = services_->options;
-  if (options.map && options.map()->feature_level < kLevel) return {};
   if (call.script != nullptr) return multi_.watched;
+  const EngineOptions& options = services_->options;
   absl::flat_hash_set<std::string> named;
   for (size_t n = 1; n < call.arguments.size(); ++n) {
     named.insert(StoredKeyIfValid(options, call.database, call.arguments[n]));

@@ -27,7 +27,7 @@ struct EncodedCall {
   uint8_t database = 0;  // Database::Encode()
   uint64_t seed = 0;
   std::string script;  // a SHA-1
-  // Of a server of 0.6.0, which removes many elements in parts.
+  // Unused, but servers of 0.7.0 expect the field.
   std::optional<uint64_t> removed;
   std::optional<uint64_t> receivers;
   std::optional<EncodedAttempt> attempt;
@@ -53,7 +53,7 @@ struct EncodedJob {
 struct EncodedJobs {
   std::string requester;
   bool free = false;
-  std::string unused;  // servers of 0.6.0 expect the field
+  std::string unused;  // servers of 0.7.0 expect the field
   std::string first_key;
   std::map<std::string, std::string> scripts;  // by SHA-1
   std::vector<EncodedJob> jobs;

@@ -1,6 +1,5 @@
 // Jobs on their way to another server or to a Lua process, and what comes back.
-// Between servers this is part of feature level 12. The reader checks all that
-// a handler relies on.
+// The reader checks all that a handler relies on.
 #ifndef KV739_SERVER_REDIS_COMMANDS_JOB_CODEC_H_
 #define KV739_SERVER_REDIS_COMMANDS_JOB_CODEC_H_
 
@@ -35,7 +34,7 @@ struct JobEffects {
   bool MoveTo(absl::Span<const Job> jobs, Pass* pass);
 
   std::map<uint64_t, AttemptOutcome> attempts;  // by job
-  Arguments unused;  // servers of 0.6.0 expect these two fields
+  Arguments unused;  // servers of 0.7.0 expect these two fields
   uint64_t unused_count = 0;
   std::string unknown_command;
   Lookups lookups;

@@ -19,8 +19,8 @@
 
 namespace kv739::redis {
 
-// The request's value. The jobs follow, and from feature level 14, their age in
-// seconds unless it is 0.
+// The request's value. The jobs follow, and their age in seconds unless it is
+// 0.
 struct BatchHeader {
   std::string settings;    // of EngineOptions
   bool is_shared = false;  // by connections, which can still be tried alone

@@ -38,7 +38,7 @@ void Failover::Refresh() {
   }
 }
 
-// Without a notice, it is no sentinel, or runs an earlier release.
+// Without a notice, it is no sentinel.
 Failover::Seen Failover::See(raft::NodeId id) const {
   const bool is_there = parts_.neighbors->IsThere(id);
   const auto found = servers_.find(id);
@@ -171,15 +171,12 @@ std::vector<raft::NodeId> Failover::Tick(bool stopping) {
   ChooseOwnHosts(self->address);
   Refresh();
   Server& notice = servers_[parts_.self];
-  // Earlier releases reject a supplement, and always choose the lowest id.
-  const bool supplements = map->feature_level >= 15;
   // A server that returns must hear the others' choice before it makes one.
   const bool hears_others = std::ranges::any_of(servers_, [&](const auto& one) {
     return one.first != parts_.self && See(one.first).state > kDown;
   });
-  notice.more.shared = supplements && hears_others
-                           ? Shared().value_or(raft::NodeId())
-                           : raft::NodeId();
+  notice.more.shared =
+      hears_others ? Shared().value_or(raft::NodeId()) : raft::NodeId();
   notice.seen.clear();
   for (const auto& [id, one] : view_) {
     if (map->groups[0].Concerns(id) || one.is_missed || See(id).state <= kDown)
@@ -192,7 +189,7 @@ std::vector<raft::NodeId> Failover::Tick(bool stopping) {
         parts_.neighbors->IsPermanent(node.id)) {
       notice.receiver_host = parts_.transport->RemoteHost(node.id);
       std::string bytes = server::kNoticePrefix + kv::EncodeFields(notice);
-      if (supplements) kv::AppendFields(notice.more, &bytes);
+      kv::AppendFields(notice.more, &bytes);
       parts_.transport->SendToNode(
           node.id, {server::NodeMessage::Kind::kPulse, std::move(bytes)});
     }

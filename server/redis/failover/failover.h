@@ -69,7 +69,7 @@ class Failover {
     }
     bool is_missed = false;  // by any sentinel
   };
-  // From feature level 15 on, it follows a notice.
+  // It follows a notice.
   struct Supplement {
     std::string second_host;  // of the other family; may be empty
     raft::NodeId shared;      // its choice for kSharedMaster

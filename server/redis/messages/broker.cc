@@ -27,7 +27,7 @@ constexpr char kAnswerTooLarge[] =
 
 std::string UserOf(const Identity& identity) {
   const server::Caller& caller = identity.sender.requester.caller;
-  // Servers of 0.6.0 compare it with the same prefix.
+  // Servers of 0.7.0 compare it with the same prefix.
   return absl::StrCat("w", caller != nullptr ? caller->name : "");
 }
 

@@ -251,7 +251,7 @@ class BackupTask final : public ReplicaTask {
     if (!HasDirectory(request)) return;
     context_.ConfirmLeadership(Continue(
         std::move(request), [this](Operation& asked, const kv::Result& /*ok*/) {
-          ReplyToBackup(context_, asked, {.facts = Facts(asked)});
+          ReplyToBackup(context_, asked, {.facts = Facts()});
         }));
   }
 
@@ -273,7 +273,6 @@ class BackupTask final : public ReplicaTask {
     if (change.step == kv::ChangeStandby::Step::kDescribe) {
       return Serve(std::move(request), kv::DescribeCluster());
     }
-    if (kv::AnyHasLimit(change.namespaces) && !HasLevel15(request)) return;
     Change(std::move(request), change);
   }
 
@@ -293,17 +292,8 @@ class BackupTask final : public ReplicaTask {
     Change(std::move(request), change);
   }
 
-  // Otherwise it answers as a server of 0.6.0 does.
-  bool HasLevel15(Operation& request) {
-    if (!HasDirectory(request)) return false;
-    if (context_.machine().directory()->stores_files()) return true;
-    context_.Answer(request, kv::Failure(kv::Code::kInvalidArgument,
-                                         "some servers still run 0.6.0"));
-    return false;
-  }
-
   void Serve(Operation request, const kv::CopyTokens& copy) {
-    if (!HasLevel15(request)) return;
+    if (!HasDirectory(request)) return;
     kv::SetStandbyTokens change{copy.term, copy.step};
     for (const std::string& token : copy.encoded) {
       if (change.tokens.size() == kv::kMaxTokens ||
@@ -315,7 +305,7 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::AskTraits& /*ask*/) {
-    if (!HasLevel15(request)) return;
+    if (!HasDirectory(request)) return;
     auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
       const auto map = context_.machine().directory();
       ReplyToBackup(context_, asked,
@@ -325,7 +315,7 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::RestoreRevocations& restored) {
-    if (!HasLevel15(request)) return;
+    if (!HasDirectory(request)) return;
     if (!kv::CheckRevocations(restored.ids).ok()) {
       return ReplyToBackup(context_, request, {"malformed revocations"});
     }
@@ -333,22 +323,11 @@ class BackupTask final : public ReplicaTask {
   }
 
   void Serve(Operation request, const kv::ListNamespaces& /*list*/) {
-    ListNamespaces(std::move(request), /*with_limits=*/true);
-  }
-  void Serve(Operation request, const kv::ListOldNamespaces& /*list*/) {
-    ListNamespaces(std::move(request), /*with_limits=*/false);
-  }
-
-  void ListNamespaces(Operation request, bool with_limits) {
-    auto then = [this, with_limits](Operation& asked,
-                                    const kv::Result& /*ok*/) {
+    auto then = [this](Operation& asked, const kv::Result& /*ok*/) {
       if (!HasDirectory(asked)) return;
       const auto map = context_.machine().directory();
       kv::BackupAnswer answer;
       answer.namespaces.assign(map->namespaces.begin(), map->namespaces.end());
-      for (kv::NamespaceSettings& one : answer.namespaces) {
-        if (!with_limits) one.max_per_second = {};
-      }
       ReplyToBackup(context_, asked, std::move(answer));
     };
     context_.ConfirmLeadership(Continue(std::move(request), then));
@@ -356,17 +335,17 @@ class BackupTask final : public ReplicaTask {
 
   void Serve(Operation request, const kv::RestoreNamespace& restored) {
     if (!HasDirectory(request)) return;
-    if (restored.settings.HasLimit() && !HasLevel15(request)) return;
     Change(std::move(request), kv::AddNamespace{restored.settings});
   }
 
-  void Serve(Operation request, const kv::RestoredFrom& /*from*/) {
+  template <size_t kNumber>
+  void Serve(Operation request, const kv::RetiredRequest<kNumber>& /*old*/) {
     context_.Answer(request, kv::Failure(kv::Code::kInvalidArgument,
                                          "this request is retired"));
   }
 
   void Serve(Operation request, const kv::AdoptRedisPrefix& adopt) {
-    if (!HasLevel15(request)) return;
+    if (!HasDirectory(request)) return;
     Change(std::move(request), kv::SetRedisPrefix{adopt.prefix});
   }
 
@@ -376,9 +355,9 @@ class BackupTask final : public ReplicaTask {
     const absl::StatusOr<kv::ClusterMap> after =
         kv::ApplyDirectoryChange(before.get(), change);
     if (after.ok() && after->epoch != before->epoch) return false;
-    ReplyToBackup(context_, request,
-                  {.rejection = std::string(after.status().message()),
-                   .facts = Facts(request)});
+    ReplyToBackup(
+        context_, request,
+        {.rejection = std::string(after.status().message()), .facts = Facts()});
     return true;
   }
 
@@ -398,15 +377,6 @@ class BackupTask final : public ReplicaTask {
     // The tick is applied after the change.
     context_.Propose(kv::Tick(), 1,
                      Continue(std::move(request), std::move(then)));
-  }
-
-  // Older programs could not read the standby.
-  kv::ClusterFacts Facts(const Operation& request) const {
-    kv::ClusterFacts facts = Facts();
-    if (!std::get_if<kv::ChangeStandby>(request.As<kv::BackupRequest>())) {
-      facts.restore.standby = {};
-    }
-    return facts;
   }
 
   kv::ClusterFacts Facts() const {

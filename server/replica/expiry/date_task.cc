@@ -98,8 +98,7 @@ class DateTask final : public ReplicaTask {
     if (!context_.core().IsLeader()) return false;
     if (!context_.ready()) return start_date() != kv::kNoStartDate;
     return context_.machine().clock().has_expiries && Now() >= next_poll_ms_ &&
-           context_.writes().expiry().next() != kv::kNoExpiry &&
-           context_.map()->feature_level >= kv::kFeatureLevel;
+           context_.writes().expiry().next() != kv::kNoExpiry;
   }
 
   void Reset() {

@@ -40,7 +40,6 @@ void FeedTrimmer::Tick() {
   }
   trimming_ = true;
   trimmed_at_ = context_.now();
-  // A name proves that the cluster has the feature level for its bound.
   const uint64_t named_bytes =
       feed.table().named().empty() ? 0 : options.backup_bytes;
   context_.Propose(kv::Trim{options.keep_ms, options.keep_bytes, named_bytes},

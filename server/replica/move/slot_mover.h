@@ -9,7 +9,7 @@
 //
 //   the map and the table show               | the leader
 //   -----------------------------------------+----------------------------------
-//   no table, feature level 1                | proposes one: the map's slots
+//   no table                                 | proposes one: the map's slots
 //   a move from here, the next one of `to`   | BeginExport
 //   `to` is ready                            | Fence, then gives the last page
 //   an export whose move the map has no more | EndExport

@@ -82,7 +82,7 @@ class IndexTask final : public ReplicaTask {
     const MapHolder::Map map = context_.map();
     if (map->epoch <= checked_epoch_ || map->epoch < state().map_epoch)
       return std::nullopt;
-    if (context_.options().key_index && map->feature_level >= 15) {
+    if (context_.options().key_index) {
       if (state().covers_all_keys()) return std::nullopt;
       return kv::SetSortedPrefixes{map->epoch, {""}};
     }

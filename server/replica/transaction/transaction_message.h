@@ -24,8 +24,7 @@ struct PartRequest {
   bool after_conflict = false;  // wait until the keys have no intent at all
   uint64_t waited_ms = 0;       // since the transaction arrived at home
   uint64_t timeout_ms = 0;
-  // A read sends it as `after_conflict`, which only a prepare has. A prepare
-  // has it from feature level 14 on.
+  // A read sends it as `after_conflict`, which only a prepare has.
   bool joins_hashes = false;
   // A full disk accepts it, whatever its steps are.
   bool only_removes = false;
