@@ -37,7 +37,12 @@ std::optional<kv::DirectoryChange> PeerLevels::Decide(
     raise.level = std::min(raise.level, it->second);
   }
   if (map.has_unseen_servers) return kv::NoteAllHaveRun{};
-  if (raise.level <= map.feature_level) return std::nullopt;
+  // A server that seems absent may be too old for this release, and still work
+  // beside a connected server of the previous one.
+  if (raise.level <= map.feature_level ||
+      (raise.some_absent && raise.level < kv::kFeatureLevel)) {
+    return std::nullopt;
+  }
   return raise;
 }
 
