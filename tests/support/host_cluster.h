@@ -144,6 +144,8 @@ class HostCluster {
   // Loses what is not durable, and the process.
   void Crash(int node);
   void Restart(int node);
+  // A change takes effect at the next start of a node.
+  server::HostOptions& options() { return options_; }
   // Of a node that does not run: its log, and taking all but the hard state of
   // one group from it.
   absl::StatusOr<std::unique_ptr<wal::Wal>> OpenWal(int node);
@@ -261,7 +263,7 @@ class HostCluster {
   // The status that ends it, or none.
   std::optional<absl::Status> Move(Stream& stream, bool* held);
 
-  const server::HostOptions options_;
+  server::HostOptions options_;
   const std::optional<Disks> disks_;
   const std::string root_;
   ManualClock clock_;

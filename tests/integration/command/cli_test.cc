@@ -103,7 +103,7 @@ class CliTest : public ClusterTest {
     auto version = RunCommand({CommandProgram(), "--version"});
     ASSERT_TRUE(version.ok());
     EXPECT_EQ(version->code, kOk);
-    EXPECT_THAT(version->output, HasSubstr("0.7.0 ("));
+    EXPECT_THAT(version->output, HasSubstr("0.8.0-dev ("));
   }
   void CheckShell() {
     const CommandResult result = Run({"shell"},
@@ -131,14 +131,14 @@ TEST_F(CliTest, EveryVerbAndEveryExitCode) {
 
   EXPECT_EQ(Run({"rebalance", "resume"}).code, kOk);  // waits for the level
   const CommandResult status = Run({"status"});
-  EXPECT_THAT(status.output, HasSubstr("\nfeature level 15\n"));
+  EXPECT_THAT(status.output, HasSubstr("\nfeature level 16\n"));
   EXPECT_EQ(status.code, kOk) << status.output << status.error;
   Json json = RunJson({"status"}, kOk);
   ASSERT_EQ(json["groups"].size(), 1u);
   EXPECT_EQ(json["groups"][0]["members"].size(), 5u);
   EXPECT_EQ(json["servers"].size(), 5u);
-  EXPECT_EQ(json["feature_level"], 15);
-  EXPECT_EQ(json["servers"][0]["feature_level"], 15);
+  EXPECT_EQ(json["feature_level"], 16);
+  EXPECT_EQ(json["servers"][0]["feature_level"], 16);
   const int leader = cluster().WaitForLeader(cluster().only_group());
   ASSERT_GE(leader, 0);
   EXPECT_EQ(Run({"ping"}).code, kOk);

@@ -149,7 +149,7 @@ class EngineTest : public ::testing::Test {
 class EngineBatchTest : public EngineTest {
  protected:
   // Submits the puts of a batch to a cluster of that level.
-  std::vector<Sent> SendPuts(uint32_t level = kv::kBatchLevel) {
+  std::vector<Sent> SendPuts(uint32_t level = kv::kOldestLevel) {
     kv::ClusterMap map = MapOf(5);
     ++map.epoch;
     map.feature_level = level;
@@ -168,8 +168,8 @@ class EngineBatchTest : public EngineTest {
   std::vector<std::shared_ptr<Operation>> puts_;
 };
 
-TEST_F(EngineBatchTest, AnOlderClusterGetsEachWrite) {
-  EXPECT_THAT(SendPuts(kv::kBatchLevel - 1), SizeIs(3));
+TEST_F(EngineBatchTest, AClusterThatHasNotOpenedGetsEachWrite) {
+  EXPECT_THAT(SendPuts(0), SizeIs(3));
 }
 
 TEST_F(EngineBatchTest, WhatTheResultLeavesOutIsSentAlone) {

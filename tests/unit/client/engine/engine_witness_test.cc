@@ -20,7 +20,7 @@ class EngineWitnessTest : public ::testing::Test {
   static constexpr raft::Term kTerm{7};
   using Get = std::shared_ptr<Operation>;
 
-  explicit EngineWitnessTest(uint32_t level = kv::kWitnessLevel) {
+  explicit EngineWitnessTest(uint32_t level = kv::kOldestLevel) {
     map_.feature_level = level;
     ++map_.epoch;
     engine_.LearnMap(map_);
@@ -267,13 +267,12 @@ TEST_F(EngineWitnessTest, ClosingEndsAGetThatWaitsForReports) {
   EXPECT_EQ(get->code(), KV739_E_CLOSED);
 }
 
-class EngineWitnessOfOlderClusterTest : public EngineWitnessTest {
+class EngineWitnessBeforeOpeningTest : public EngineWitnessTest {
  protected:
-  EngineWitnessOfOlderClusterTest()
-      : EngineWitnessTest(kv::kWitnessLevel - 1) {}
+  EngineWitnessBeforeOpeningTest() : EngineWitnessTest(0) {}
 };
 
-TEST_F(EngineWitnessOfOlderClusterTest, NobodyIsAsked) {
+TEST_F(EngineWitnessBeforeOpeningTest, NobodyIsAsked) {
   ExpectOrdinaryGet(Submit());
   EXPECT_THAT(Asked(), ::testing::IsEmpty());
 }

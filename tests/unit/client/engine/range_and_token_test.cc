@@ -96,8 +96,6 @@ TEST(RangeMerge, ACountBeginsAgainIfAGroupsSlotsHaveChanged) {
   merge.Add(sum(1, '\xe0', ""));
   EXPECT_EQ(merge.EndRound(), MergeOutcome::kNotCovered);
   EXPECT_EQ(merge.BeginRound(map).at(1).scan->from, "");
-  RangeMerge old(kv::RangeRequest({.counts = true}), kv::kOldestLevel);
-  EXPECT_FALSE(old.BeginRound(map).at(0).scan->counts);
 }
 
 TEST(RangeMerge, EndsWhereTheFirstGroupHasEnded) {

@@ -139,10 +139,10 @@ class StandbyStateTest : public ::testing::Test {
 };
 
 TEST_F(StandbyStateTest, NamesItsPrimaryOnlyWhileItServesKeys) {
-  map_.feature_level = kOldestLevel;
+  map_.feature_level = 14;
   ASSERT_TRUE(Apply(Of(Step::kBegin, 1, /*all=*/true).WithPrimary(7)));
-  EXPECT_EQ(standby().primary, 0u) << "older servers could not store it";
-  map_.feature_level = kFeatureLevel;
+  EXPECT_EQ(standby().primary, 0u) << "the logs of 0.6.0 replay as before";
+  map_.feature_level = 15;
   ASSERT_TRUE(Apply(Of(Step::kBegin, 2, /*all=*/true).WithPrimary(7)));
   for (const Step step :
        {Step::kProgress, Step::kReach, Step::kPromote, Step::kOpen}) {

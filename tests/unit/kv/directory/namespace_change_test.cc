@@ -103,11 +103,11 @@ TEST_F(NamespaceChange, RateLimitsNeedLevel15AndTheNewestFormat) {
   const AddNamespace limited{
       {.name = "b", .prefix = "b/", .sorted = true, .max_per_second = {1, 2}}};
   const ChangeNamespace limit{.name = "a", .max_keys_per_second = 500};
-  map_.feature_level = kOldestLevel;
+  map_.feature_level = 14;
   Accept(AddNamespace{{"a", "a/"}});
   EXPECT_FALSE(Apply(limited).ok());
   EXPECT_FALSE(Apply(limit).ok());
-  map_.feature_level = kFeatureLevel;
+  map_.feature_level = 15;
   const char old_format = EncodeClusterMap(map_)[0];
   Accept(limited);
   Accept(limit);

@@ -92,10 +92,12 @@ TEST(Command, FormIsFixed) {
 
 TEST(Command, AChangeThatStopsOldServersHasAFormatOfItsOwn) {
   Command change = Make(Op::kDirectory);
-  change.stops_old_servers = true;
-  const std::string bytes = EncodeCommand(change);
-  EXPECT_EQ(bytes, "\x04" + EncodeCommand(Make(Op::kDirectory)).substr(1));
-  EXPECT_EQ(EncodeCommand(*DecodeCommand(bytes)), bytes);
+  for (const auto& [level, format] : {std::pair{15, '\x04'}, {16, '\x05'}}) {
+    change.stops_below = level;
+    const std::string bytes = EncodeCommand(change);
+    EXPECT_EQ(bytes, format + EncodeCommand(Make(Op::kDirectory)).substr(1));
+    EXPECT_EQ(EncodeCommand(*DecodeCommand(bytes)), bytes);
+  }
 }
 
 TEST(Command, DecodedViewsPointIntoTheBytes) {

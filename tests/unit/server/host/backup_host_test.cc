@@ -553,7 +553,7 @@ TEST_F(StandbyHostTest, HasTheRedisPrefixOfItsKeys) {
   };
   constexpr auto kOld = kv::RedisPrefix::kShort;
   constexpr auto kNew = kv::RedisPrefix::kLong;
-  // Its points then look like those of a backup program of 0.6.0.
+  // Its points then look like those that 0.6.0 has written.
   primary_.SetRedisPrefix(kOld);
   standby_.SetRedisPrefix(kNew);
   SavePoint("first");

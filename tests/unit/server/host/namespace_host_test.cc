@@ -134,9 +134,12 @@ TEST_F(NamespaceHostTest, RangesAreTheSameWithAndWithoutTheIndex) {
 
 class KeyIndexHostTest : public NamespaceHostTest {
  protected:
-  void SetUp() override {
+  void SetUp() override { Begin(/*key_index=*/true); }
+
+  void Begin(bool key_index) {
     HostOptions options;
-    options.key_index = true;
+    options.key_index = key_index;
+    cluster_.reset();
     cluster_ = std::make_unique<testing::HostCluster>(
         5, options, 3, testing::HostCluster::kNotOpened);
     for (uint64_t group = 0; group < 3; ++group)
@@ -145,8 +148,12 @@ class KeyIndexHostTest : public NamespaceHostTest {
     ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kOldestLevel, 0, 77}).ok());
     cluster_->Tick(30);
   }
-  void RaiseLevel() {
-    ASSERT_TRUE(cluster_->Change(kv::RaiseLevel{kv::kFeatureLevel}).ok());
+  void RestartWithKeyIndex() {
+    cluster_->options().key_index = true;
+    for (int node = 0; node < 5; ++node) cluster_->Crash(node);
+    for (int node = 0; node < 5; ++node) cluster_->Restart(node);
+    for (uint64_t group = 0; group < 3; ++group)
+      cluster_->ElectLeader(Group(group));
     cluster_->Tick(30);
   }
   void StallBackground(bool stalled) {
@@ -174,12 +181,13 @@ class KeyIndexHostTest : public NamespaceHostTest {
 };
 
 TEST_F(KeyIndexHostTest, AllKeysAreListedWhileTheIndexIsBuilt) {
+  Begin(/*key_index=*/false);
   Add({.prefix = "s/", .sorted = true});
   PutMany("a/", 30);
   PutMany("s/", 20);
   ExpectRange("a/", "a0", kv::RangeMethod::kAllSlots);
   StallBackground(true);
-  RaiseLevel();
+  RestartWithKeyIndex();
   PutMany("b/", 10);
   ExpectRange("", "", kv::RangeMethod::kIndexIncomplete, 30);
   ExpectRange("s/", "s0", kv::RangeMethod::kIndex);
@@ -200,7 +208,6 @@ TEST_F(KeyIndexHostTest, AllKeysAreListedWhileTheIndexIsBuilt) {
 }
 
 TEST_F(KeyIndexHostTest, ACountFollowsTimesToLive) {
-  RaiseLevel();
   PutMany("a/", 5);
   ASSERT_TRUE(Put("renewed", "v", 200).ok());
   ASSERT_TRUE(Put("renewed", "v", 600'000).ok());
@@ -211,7 +218,6 @@ TEST_F(KeyIndexHostTest, ACountFollowsTimesToLive) {
 }
 
 TEST_F(KeyIndexHostTest, ALargeCountEndsWhereItsSlowestGroupIs) {
-  RaiseLevel();
   for (const char* prefix : {"a", "b", "c", "d", "e", "f"})
     PutMany(prefix, 900);
   // Each group's page has 256 keys.
@@ -224,7 +230,6 @@ TEST_F(KeyIndexHostTest, ALargeCountEndsWhereItsSlowestGroupIs) {
 }
 
 TEST_F(KeyIndexHostTest, ACountOmitsAKeyThatIsStillToBeSwept) {
-  RaiseLevel();
   PutMany("a/", 5);
   // The key was deleted in another group, and its slot has returned since.
   auto& engine = *cluster_->engine(cluster_->ElectLeader(Group(1)));

@@ -129,7 +129,7 @@ TEST_F(StartupTest, AVoucherThatIsASpareIsNotWaitedForForEver) {
   EXPECT_TRUE(step.vouched.empty());
 }
 
-TEST_F(StartupTest, AServerOfAnEarlierReleasePreventsVouching) {
+TEST_F(StartupTest, AServerWithoutAnIncarnationPreventsVouching) {
   options_.listen.port = kVoucherPort;
   for (const uint64_t incarnation : {0, 1}) {
     const StartStep step = Run(absl::Minutes(1), [&](uint16_t port) {

@@ -17,7 +17,7 @@ class OwnReportsTest : public ::testing::Test {
     }
     file_.servers[0].resp_port = 7000;
     map_ = kv::InitialClusterMap(file_);
-    map_.feature_level = kv::kFeatureLevel;
+    map_.feature_level = kv::kOldestLevel;
   }
 
   static std::string Id(size_t number) {
@@ -67,8 +67,8 @@ TEST_F(OwnReportsTest, AServerThatItsFileLacksKeepsItsPort) {
   EXPECT_EQ(Report({}), 0u);
 }
 
-TEST_F(OwnReportsTest, NothingIsSentThatThePreviousReleaseWouldSkip) {
-  map_.feature_level = 14;
+TEST_F(OwnReportsTest, NothingIsSentBeforeTheClusterOpens) {
+  map_.feature_level = kv::kOldestLevel - 1;
   EXPECT_EQ(Report({Id(1)}), 0u);
 }
 

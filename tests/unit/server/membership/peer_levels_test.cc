@@ -81,5 +81,16 @@ TEST_F(PeerLevelsTest, AClusterOpensWithoutItsAbsentServers) {
   EXPECT_TRUE(map_.AllServersHaveRun());
 }
 
+TEST_F(PeerLevelsTest, AClusterOfAnOlderReleaseOpensWithoutAbsentServers) {
+  map_.feature_level = kv::kOldestLevel - 1;
+  map_.generation = 5;
+  EXPECT_FALSE(map_.opened());
+  Connect(1, kv::kFeatureLevel);
+  EXPECT_EQ(Step(), kv::kFeatureLevel);
+  EXPECT_EQ(map_.generation, 5u);
+  EXPECT_TRUE(map_.AllServersHaveRun());
+  EXPECT_EQ(map_.redis_prefix, kv::RedisPrefix::kShort);
+}
+
 }  // namespace
 }  // namespace kv739::server

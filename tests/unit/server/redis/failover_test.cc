@@ -73,9 +73,9 @@ class RedisFailover : public testing::Test {
   };
 
   // Servers from `members` on are spares.
-  void Start(int count, int members, const std::set<int>& earlier = {}) {
+  void Start(int count, int members, const std::set<int>& silent = {}) {
     kv::ClusterMap map;
-    map.feature_level = level_;
+    map.feature_level = kv::kOldestLevel;
     map.groups.emplace_back();
     for (int n = 0; n < count; ++n) {
       ids_.emplace_back(n + 1);
@@ -85,7 +85,7 @@ class RedisFailover : public testing::Test {
     }
     maps_.emplace(std::make_shared<kv::ClusterMap>(map));
     for (int n = 0; n < count; ++n)
-      nodes_.emplace_back(this, n).runs = !earlier.contains(n);
+      nodes_.emplace_back(this, n).runs = !silent.contains(n);
     Tick(3);
   }
   void Tick(int ticks) {
@@ -125,7 +125,6 @@ class RedisFailover : public testing::Test {
   std::set<int> broken_;  // the ends of a link
   std::string host_;      // of all servers, if it is not empty
   std::string subnet_ = "10.0.0.";
-  uint32_t level_ = kv::kFeatureLevel;
   std::vector<raft::NodeId> ids_;
   std::optional<server::MapHolder> maps_;
   std::deque<Node> nodes_;
@@ -177,16 +176,6 @@ TEST_F(RedisFailover, TheSharedMasterStaysWhenAnEarlierOneReturns) {
   nodes_[0].side = 0;
   Tick(kLong);
   EXPECT_EQ(Masters(kSharedMaster), "111");
-}
-
-TEST_F(RedisFailover, DuringAnUpgradeTheLowestIdIsTheSharedMaster) {
-  level_ = kv::kOldestLevel;
-  Start(3, 3);
-  nodes_[0].side = 1;
-  Tick(kLong);
-  nodes_[0].side = 0;
-  Tick(kLong);
-  EXPECT_EQ(Masters(kSharedMaster), "000");
 }
 
 TEST(AnnouncedHosts, AreThoseAtWhichTheRedisPortListens) {
@@ -307,7 +296,7 @@ TEST_F(RedisFailover, AnnouncesServersThatStopHangOrCannotServe) {
                           "10.0.0.2 10.0.0.3"));
 }
 
-TEST_F(RedisFailover, AnEarlierReleaseIsNeverNamedButItsLossIsAnnounced) {
+TEST_F(RedisFailover, AServerWithoutSentinelIsNeverNamedButItsLossIsAnnounced) {
   Start(3, 3, {0});
   EXPECT_EQ(Masters(kSharedMaster), "11");
   nodes_[0].side = 1;
