@@ -51,11 +51,11 @@ func (c *contention) observe(read []Result) {
 }
 
 // pause prepares the attempt after a conflict, and returns how long to wait for it.
-func (c *contention) pause(left time.Duration, mayReserve bool) time.Duration {
+func (c *contention) pause(left time.Duration) time.Duration {
 	earlier, otherKey := c.conflicts, c.contended != 0
 	c.conflicts++
 	c.keys, c.contended = slices.Concat(c.keys[c.contended:], c.keys[:c.contended]), 0
-	if mayReserve && c.computing < longestTurn {
+	if c.computing < longestTurn {
 		c.holder = uint64(time.Now().UnixMilli())<<randomHolderBits | rand.Uint64N(1<<randomHolderBits)
 		// Only the second read shows which of the keys is contended.
 		if earlier == 0 || earlier == 1 && otherKey {

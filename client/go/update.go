@@ -11,7 +11,6 @@ const (
 	maxKeyBytes    = 256
 	maxComparisons = 1000
 	maxTxnBytes    = 4 << 20
-	turnsLevel     = 15 // the feature level of TxnRequest.turn
 )
 
 // Values has the state of each key that [Client.Update] has read.
@@ -35,10 +34,7 @@ func (c *Client) Update(ctx context.Context, keys []string, compute func(Values)
 		if conflict, err := c.attemptUpdate(ctx, contest, compute); !conflict {
 			return err
 		}
-		if cluster := c.cluster.Load(); cluster.FeatureLevel < turnsLevel {
-			c.refresh(ctx, cluster) // the upgrade may have ended
-		}
-		pause := contest.pause(timeLeft(ctx), c.cluster.Load().FeatureLevel >= turnsLevel)
+		pause := contest.pause(timeLeft(ctx))
 		if pause+contest.latency >= timeLeft(ctx) {
 			return contest.timeout()
 		}

@@ -68,58 +68,50 @@ func TestUpdateHoldsOffOtherWritersAfterAConflict(t *testing.T) {
 
 // Every commit fails, because "hot" changes. The fourth attempt changes nothing.
 func TestUpdateReservesTheContendedKeyAndReleasesIt(t *testing.T) {
-	for level, want := range map[uint32][]string{
-		14: {"cold", "cold", "cold", "cold", "hot", "hot", "hot"},
-		15: {"cold", "cold", "cold reserve", "cold release", "hot reserve", "hot release", "hot reserve", "hot release"},
-	} {
-		var version atomic.Uint64
-		s := newScript(t, 1, func(c *call) error {
-			switch request := c.request.(type) {
-			case *pb.GetMapRequest:
-				cluster := mapOf(1, 1, 0)
-				if cluster.FeatureLevel = 14; c.number > 0 { // the client opens during an upgrade
-					cluster.FeatureLevel = level
+	var version atomic.Uint64
+	s := newScript(t, 1, func(c *call) error {
+		switch request := c.request.(type) {
+		case *pb.GetMapRequest:
+			return c.respond(mapOf(1, 1, 0))
+		case *pb.TxnRequest:
+			response := &pb.TxnResponse{}
+			for _, op := range request.ThenOperations {
+				response.Results = append(response.Results, &pb.ExecuteResponse{})
+				if string(op.Key) == "hot" {
+					response.Results[len(response.Results)-1].Version = version.Add(1)
 				}
-				return c.respond(cluster)
-			case *pb.TxnRequest:
-				response := &pb.TxnResponse{}
-				for _, op := range request.ThenOperations {
-					response.Results = append(response.Results, &pb.ExecuteResponse{})
-					if string(op.Key) == "hot" {
-						response.Results[len(response.Results)-1].Version = version.Add(1)
-					}
-				}
-				return c.respond(response)
 			}
-			return nil
-		})
-		wantError(t, s.open(t).Update(patient(t), []string{"cold", "hot"}, func(v kv739.Values) ([]kv739.Op, error) {
-			if v["hot"].Version == 4 {
-				return nil, nil
-			}
-			return []kv739.Op{kv739.Delete("other")}, nil
-		}), nil)
+			return c.respond(response)
+		}
+		return nil
+	})
+	wantError(t, s.open(t).Update(patient(t), []string{"cold", "hot"}, func(v kv739.Values) ([]kv739.Op, error) {
+		if v["hot"].Version == 4 {
+			return nil, nil
+		}
+		return []kv739.Op{kv739.Delete("other")}, nil
+	}), nil)
 
-		var got []string
-		var holder uint64
-		for _, c := range s.callsOf("Txn") {
-			request := c.request.(*pb.TxnRequest)
-			var first string
-			if len(request.Comparisons) > 0 {
-				first = string(request.Comparisons[0].Key)
-			} else {
-				first = string(request.ThenOperations[0].Key)
-			}
-			if request.GetReserve() != 0 {
-				first, holder = first+" reserve", request.GetReserve()
-			} else if request.GetRelease() != 0 {
-				first += " release"
-				wantEqual(t, request.GetRelease(), holder)
-			}
-			got = append(got, first)
+	var got []string
+	var holder uint64
+	for _, c := range s.callsOf("Txn") {
+		request := c.request.(*pb.TxnRequest)
+		var first string
+		if len(request.Comparisons) > 0 {
+			first = string(request.Comparisons[0].Key)
+		} else {
+			first = string(request.ThenOperations[0].Key)
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("at level %d, got %q, want %q", level, got, want)
+		if request.GetReserve() != 0 {
+			first, holder = first+" reserve", request.GetReserve()
+		} else if request.GetRelease() != 0 {
+			first += " release"
+			wantEqual(t, request.GetRelease(), holder)
 		}
+		got = append(got, first)
+	}
+	want := []string{"cold", "cold", "cold reserve", "cold release", "hot reserve", "hot release", "hot reserve", "hot release"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

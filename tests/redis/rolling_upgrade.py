@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Upgrades five servers, from the previous release one at a time and under load.
 
-KV739_UPGRADE_FROM lists the kv739d programs of earlier releases, separated by colons.
+KV739_UPGRADE_FROM lists the kv739d programs of earlier releases, separated by colons. The
+previous release, 0.7.0, is commit ed7c7a64.
 """
 
 import contextlib
@@ -19,7 +20,7 @@ from fixture import OPTIONS
 from workloads import Load, Workload, call, require
 
 RELEASES = os.environ.get("KV739_UPGRADE_FROM", "")
-OLDEST_LEVEL = 14
+OLDEST_LEVEL = 15
 
 
 class Jobs(Workload):

@@ -915,7 +915,7 @@ type Namespace struct {
 	TtlMs    uint64                 `protobuf:"varint,6,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`            // for writes that give none; 0: max_ttl_ms
 	MaxTtlMs uint64                 `protobuf:"varint,7,opt,name=max_ttl_ms,json=maxTtlMs,proto3" json:"max_ttl_ms,omitempty"` // the longest time to live that a write may give
 	Full     bool                   `protobuf:"varint,8,opt,name=full,proto3" json:"full,omitempty"`                           // it has reached a quota
-	// The rate limits, at each server that clients call. They need feature level 15.
+	// The rate limits, at each server that clients call.
 	MaxKeysPerSecond  uint64 `protobuf:"varint,9,opt,name=max_keys_per_second,json=maxKeysPerSecond,proto3" json:"max_keys_per_second,omitempty"`
 	MaxBytesPerSecond uint64 `protobuf:"varint,10,opt,name=max_bytes_per_second,json=maxBytesPerSecond,proto3" json:"max_bytes_per_second,omitempty"`
 	unknownFields     protoimpl.UnknownFields
@@ -1117,11 +1117,9 @@ type GetMapResponse struct {
 	Nodes     []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Groups    []*Group               `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	Slots     []*SlotRange           `protobuf:"bytes,5,rep,name=slots,proto3" json:"slots,omitempty"`
-	// The maximum number of groups per server. Older servers send 0, which means
-	// 1.
+	// The maximum number of groups per server.
 	GroupsPerFive uint32 `protobuf:"varint,6,opt,name=groups_per_five,json=groupsPerFive,proto3" json:"groups_per_five,omitempty"`
-	// The cluster's feature level, which all servers support. Level 0 is that of
-	// release 0.1.0.
+	// The cluster's feature level, which all servers support.
 	FeatureLevel uint32    `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	Moves        []*Move   `protobuf:"bytes,8,rep,name=moves,proto3" json:"moves,omitempty"`
 	Balancing    Balancing `protobuf:"varint,9,opt,name=balancing,proto3,enum=kv739.v1.Balancing" json:"balancing,omitempty"`
@@ -1131,12 +1129,12 @@ type GetMapResponse struct {
 	// it is empty, the whole key is hashed.
 	HashTags bool `protobuf:"varint,10,opt,name=hash_tags,json=hashTags,proto3" json:"hash_tags,omitempty"`
 	// A random number that distinguishes a recreated cluster from an earlier one
-	// with the same addresses and cluster_id. 0 below feature level 2.
+	// with the same addresses and cluster_id. 0 until the cluster has opened.
 	Generation uint64       `protobuf:"fixed64,11,opt,name=generation,proto3" json:"generation,omitempty"`
 	Closed     *ClosedKeys  `protobuf:"bytes,12,opt,name=closed,proto3" json:"closed,omitempty"`                           // absent if all keys are open
 	LeaderZone string       `protobuf:"bytes,13,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"` // the zone that leaders prefer; empty: none
 	Namespaces []*Namespace `protobuf:"bytes,14,rep,name=namespaces,proto3" json:"namespaces,omitempty"`                   // in the order of their prefixes
-	// How many voters a group is filled up to. Older servers send 0, which means 5.
+	// How many voters a group is filled up to.
 	GroupSize  uint32 `protobuf:"varint,16,opt,name=group_size,json=groupSize,proto3" json:"group_size,omitempty"`
 	KeepSpares uint32 `protobuf:"varint,17,opt,name=keep_spares,json=keepSpares,proto3" json:"keep_spares,omitempty"` // spares that form no new group
 	// Set while a former standby serves keys. Clients of its old primary may

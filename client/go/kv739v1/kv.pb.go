@@ -1147,7 +1147,7 @@ type ExecuteRequest struct {
 	//
 	//	*ExecuteRequest_IfVersion
 	OptionalIfVersion isExecuteRequest_OptionalIfVersion `protobuf_oneof:"optional_if_version"`
-	// PUT, and DELETE from feature level 13: do not return the old value.
+	// PUT and DELETE: do not return the old value.
 	Blind bool `protobuf:"varint,17,opt,name=blind,proto3" json:"blind,omitempty"`
 	// INCREMENT: what to add, 1 by default, and the bounds of the new value.
 	//
@@ -1754,8 +1754,8 @@ type TxnRequest struct {
 	// owns the first key: of the first comparison, or else the first operation.
 	Id *WriteId `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
 	// Lets clients that read, compute and commit take turns after a conflict. It
-	// needs feature level 15, and never changes a result. Both values name the
-	// attempt: the Unix time in milliseconds, followed by 20 random bits.
+	// never changes a result. Both values name the attempt: the Unix time in
+	// milliseconds, followed by 20 random bits.
 	//
 	// Types that are valid to be assigned to Turn:
 	//
@@ -3578,7 +3578,7 @@ type ClientHello struct {
 	// The client is a server or a backup, so no namespace pays for its requests.
 	// This needs the role admin.
 	Uncounted     bool     `protobuf:"varint,5,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
-	FeatureLevel  uint32   `protobuf:"varint,3,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"` // highest supported level; 0 if below 5
+	FeatureLevel  uint32   `protobuf:"varint,3,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"` // highest supported level
 	Groups        []uint64 `protobuf:"varint,4,rep,packed,name=groups,proto3" json:"groups,omitempty"`                          // whose leader is wanted; only the first counts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3655,7 +3655,7 @@ type ServerHello struct {
 	Node          uint64                 `protobuf:"fixed64,2,opt,name=node,proto3" json:"node,omitempty"`
 	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`                                // host:port, as in the cluster map
 	Generation    uint64                 `protobuf:"fixed64,4,opt,name=generation,proto3" json:"generation,omitempty"`                        // as in the cluster map; 0: none yet
-	FeatureLevel  uint32                 `protobuf:"varint,5,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"` // highest supported level; 0 if below 2
+	FeatureLevel  uint32                 `protobuf:"varint,5,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"` // highest supported level
 	Leader        string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`                                  // host:port of that group's leader, if it is another server
 	Process       uint64                 `protobuf:"fixed64,7,opt,name=process,proto3" json:"process,omitempty"`                              // a random number that each start of the server draws
 	unknownFields protoimpl.UnknownFields

@@ -19,7 +19,7 @@ import yaml
 from fixture import ROOT, SKIPPED
 
 CHART = ROOT / "config/helm/kv739"
-RELEASES = {"0.4.0": "f03ea896", "0.5.0": "f9e4e700"}
+RELEASES = {"0.7.0": "ed7c7a64"}
 
 
 def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
@@ -201,8 +201,8 @@ class Chart(unittest.TestCase):
                            "standby.url=s3://a/b,standby.args={--s3-endpoint=http://s3}",
                            "groupSize=3", "monitoring.serviceMonitor=true,monitoring.alerts=true"):
                 with self.subTest(release=release, values=values):
-                    # A value that is missing has its default. Only 0.6.0 turns Sentinel on.
-                    options = (values, "--is-upgrade", "--set=settings.redis.sentinel=true")
+                    # A value that is missing has its default.
+                    options = (values, "--is-upgrade")
                     self.assertEqual(self.output(helm(*options, chart=copy)),
                                      self.output(helm(*options)))
 

@@ -34,6 +34,7 @@ from fixture import check, wait_for
 from kubelet import Kubernetes, repeating
 
 PATIENCE_S = 900
+PREVIOUS_RELEASE = "ed7c7a64"  # 0.7.0
 # Only waits and sizes differ from the chart's defaults.
 VALUES = {"settings": {"membership": {"calm_s": 5, "retire_after_s": 20},
                        "storage": {"wal_segment_bytes": "8MiB"}}}
@@ -175,15 +176,16 @@ class Site(Kubernetes):
 
 
 @contextlib.contextmanager
-def installed(network: Network, *install: str) -> Iterator[Site]:
+def installed(network: Network, *install: str, own_certificates: bool = False) -> Iterator[Site]:
     """At the end, the cluster must be healthy and have every acknowledged write.
 
-    `install` has the commands for an earlier release, which needs the operator's certificates.
+    `install` has the commands for an earlier release.
     """
     site = Site(network)
-    site.own_certificates = bool(install)
+    site.own_certificates = own_certificates
     with repeating(site.sync, 1):
-        site.run(*(commands("Certificates") if install else ["kubectl create namespace kv739"]),
+        site.run(*(commands("Certificates") if own_certificates
+                   else ["kubectl create namespace kv739"]),
                  "kubectl label namespace kv739 pod-security.kubernetes.io/enforce=restricted",
                  *(install or commands("Install")))
         site.token = site.run(*commands("Connect")).strip()
@@ -311,7 +313,7 @@ def extract(commit: str) -> str:
 def released_chart(network: Network) -> None:
     install, *wait = commands("Install")
     install = install.replace("config/", "old/config/")
-    with installed(network, extract("ec923270"), install, *wait) as site:  # 0.6.0
+    with installed(network, extract(PREVIOUS_RELEASE), install, *wait) as site:
         rollout(site)
         site.run("helm -n kv739 upgrade kv739 config/helm/kv739 --reuse-values "
                  "--set settings.redis.transaction_bytes=64MiB")
@@ -320,9 +322,9 @@ def released_chart(network: Network) -> None:
 
 def released_manifests(network: Network) -> None:
     apply, wait = commands("Without Helm")
-    with (installed(network, extract("ec923270"),  # 0.6.0
+    with (installed(network, extract(PREVIOUS_RELEASE),
                     "sed -i s/hash_tags=on/hash_tags=off/ old/config/kubernetes/cluster.conf",
-                    apply.replace("config/", "old/config/"), wait) as site,
+                    apply.replace("config/", "old/config/"), wait, own_certificates=True) as site,
           site.load(may_fail=True)):
         old = list(site.pods.values())
         site.run(apply, wait)

@@ -92,7 +92,7 @@ class HostsCase(unittest.TestCase):
     def wait_until_healthy(self) -> None:
         def healthy() -> bool:
             status = self.status()
-            return status["verdict"] == "ok" and status["feature_level"] >= 14
+            return status["verdict"] == "ok" and status["feature_level"] >= 15
         fixture.wait_for("a healthy cluster", healthy)
 
     def members(self) -> list[str]:
@@ -356,7 +356,7 @@ class Closing(HostsCase):
             self.site.mock(name, script)
         host.write("postinst", (fixture.ROOT / "cmake/package/postinst").read_text()
                    .replace("/usr/bin/", f"{self.site.prefix}/bin/"))
-        return host.run("mkdir -p /run/systemd/system; sh postinst configure 0.6.0").stdout
+        return host.run("mkdir -p /run/systemd/system; sh postinst configure 0.7.0").stdout
 
     def keeps_running(self, host: Host, reason: str) -> None:
         output = self.upgrade_package(host)
@@ -386,7 +386,7 @@ class Closing(HostsCase):
         site.app.write(CLUSTER_FILE, "\n".join(SERVERS))
         for host in hosts:
             host.write(CLUSTER_FILE, "\n".join(SERVERS))
-            host.write(SETTINGS, "" if old else "tls.mode: off\n")
+            host.write(SETTINGS, "tls.mode: off\n")
             host.start_service(Path(old, "server") if old else None)
         self.wait_until_healthy()
         self.start_program(f"LD_LIBRARY_PATH={old}/client" if old else "")

@@ -206,11 +206,10 @@ class ExactlyOnce(ClientCase):
         self.cluster.environment["PATH"] = path
         with self.incrementing() as proceed:
             for server in list(self.cluster.servers):
-                self.assertEqual(self.served()["write_batch"], 0)
+                wait_for("a batch as one request", lambda: self.served()["write_batch"])
                 self.assertEqual(self.cluster.servers.pop(server).stop(), 0)
                 self.cluster.start()
                 proceed()
-            wait_for("a batch as one request", lambda: self.served()["write_batch"])
 
 
 class Updates(ClientCase):

@@ -387,7 +387,7 @@ class LostStorage(fixture.Case):
         typo = standby.kv739("standby", "promote", f"{backup}x", "--force", may_fail=True)
         self.assertIn(f"standby of {backup};", typo.stderr.replace("file://", ""))
         shutil.rmtree(backup)
-        promote = ["standby", "promote", backup, "--force", "--with-tokens"]
+        promote = ["standby", "promote", backup, "--force"]
         self.assertIn("no restore point", standby.kv739(*promote).stderr)
         self.assertEqual(standby.kv739("get", "a").stdout.strip(), "new")
 
