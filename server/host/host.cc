@@ -119,8 +119,8 @@ class Host::Impl final : public Host {
     for (int i = 0; i < options_.loops; ++i) {
       loops_.push_back(std::make_unique<Loop>(
           options_, parts_, &conditions_, &writes_, &pulse_, health_.get(),
-          &directory_, &guard_, &local_slots_, parts_.random->Next(), snapshots,
-          [this](raft::NodeId to, NodeMessage message) {
+          &directory_, &guard_, &local_slots_, &leads_, parts_.random->Next(),
+          snapshots, [this](raft::NodeId to, NodeMessage message) {
             if (to == options_.self) {
               return OnTaskMessage(to, std::move(message));
             }
@@ -272,6 +272,7 @@ class Host::Impl final : public Host {
   NodeConditions conditions_;
   ServerWrites writes_;
   LocalSlots local_slots_;
+  LeadTable leads_;
   RecoveryGuard guard_{parts_.maps};
   std::atomic<uint64_t> disk_ticks_{0};
   std::atomic<uint64_t> zone_ticks_{0};

@@ -62,7 +62,8 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
            NodeConditions* conditions, ServerWrites* writes,
            const NodePulse* nodes, ServerHealth* health,
            DirectoryClient* directory, const RecoveryGuard* recovery,
-           LocalSlots* local_slots, uint64_t seed, SnapshotContext snapshots,
+           LocalSlots* local_slots, LeadTable* leads, uint64_t seed,
+           SnapshotContext snapshots,
            std::function<void(raft::NodeId, NodeMessage)> send)
     : options_(options),
       parts_(parts),
@@ -72,7 +73,7 @@ Loop::Loop(const HostOptions& options, const HostParts& parts,
       local_slots_(local_slots),
       random_(std::make_unique<SeededRandom>(seed)),
       snapshots_(std::move(snapshots)),
-      balance_(options.balance, options.self, random_.get()),
+      balance_(options.balance, options.self, random_.get(), leads),
       scans_(parts.engine, parts.clock) {
   context_.snapshots = &snapshots_;
   context_.directory = directory;
@@ -327,7 +328,8 @@ void Loop::HandleTick(Turn& turn) {
         began + kPausePerTickTime * (parts_.clock->MonotonicNanos() - began);
   }
   if (ticks_ % kKeeperTicks == 0 && !stopping_) Keep(turn);
-  if (!stopping_ && (replicas_.size() > 1 || prefers_zone_) &&
+  if (!stopping_ &&
+      (replicas_.size() > 1 || options_.loops > 1 || prefers_zone_) &&
       balance_.Due(ticks_)) {
     BalanceLeaders(turn);
   }

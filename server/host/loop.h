@@ -62,7 +62,8 @@ class Loop {
   Loop(const HostOptions& options, const HostParts& parts,
        NodeConditions* conditions, ServerWrites* writes, const NodePulse* nodes,
        ServerHealth* health, DirectoryClient* directory,
-       const RecoveryGuard* recovery, LocalSlots* local_slots, uint64_t seed,
+       const RecoveryGuard* recovery, LocalSlots* local_slots, LeadTable* leads,
+       uint64_t seed,
        SnapshotContext snapshots,  // its options and `post` are filled in
        std::function<void(raft::NodeId, NodeMessage)> send);
   ~Loop();

@@ -14,6 +14,22 @@ constexpr size_t kShareOfLook = 16;
 
 }  // namespace
 
+size_t LeadTable::AddPart() {
+  const std::scoped_lock lock(mutex_);
+  parts_.emplace_back();
+  return parts_.size() - 1;
+}
+
+Lead LeadTable::Publish(size_t part, const Lead& lead) {
+  const std::scoped_lock lock(mutex_);
+  parts_[part] = lead;
+  Lead sum;
+  for (const Lead& counted : parts_) {
+    for (const auto& [node, groups] : counted) sum[node] += groups;
+  }
+  return sum;
+}
+
 bool LeaderBalance::Due(uint64_t now) {
   if (!options_.enabled || now < next_look_) return false;
   next_look_ =
@@ -37,8 +53,7 @@ bool LeaderBalance::Rested(raft::GroupId group, uint64_t now) const {
   return now - seen_.at(group).since >= options_.rest_ticks;
 }
 
-LeaderBalance::Lead LeaderBalance::LeadOverOthers(
-    absl::Span<const Group> groups) const {
+Lead LeaderBalance::LeadOverOthers(absl::Span<const Group> groups) const {
   Lead lead;
   for (const Group& group : groups) {
     if (!absl::c_linear_search(group.voters, self_)) continue;
@@ -73,7 +88,8 @@ raft::NodeId LeaderBalance::Successor(const Group& group, Lead& lead) const {
 std::vector<LeaderBalance::Move> LeaderBalance::Look(
     absl::Span<const Group> groups, uint64_t now) {
   FollowTerms(groups, now);
-  Lead lead = LeadOverOthers(groups);
+  Lead own = LeadOverOthers(groups);
+  Lead lead = leads_->Publish(part_, own);
   const size_t led = absl::c_count_if(
       groups, [this](const Group& group) { return group.leader == self_; });
   const size_t most = std::max<size_t>(1, led / kShareOfLook);
@@ -88,8 +104,9 @@ std::vector<LeaderBalance::Move> LeaderBalance::Look(
     if (!best) continue;
     moves.push_back({group.id, best});
     // As if it were done: we lead one less, and it one more.
-    for (raft::NodeId voter : group.voters) --lead[voter];
-    --lead[best];
+    for (raft::NodeId voter : group.voters) --own[voter];
+    --own[best];
+    lead = leads_->Publish(part_, own);
   }
   return moves;
 }

@@ -18,11 +18,14 @@
 // do so at the same time; the looks are as far apart as drawn by lot, and where
 // two have given to the same node, that one hands back.
 //
+// Each loop of a node balances its own groups, but counts those of all loops.
+//
 // Threads: one caller at a time. Time: ticks.
 #ifndef KV739_SERVER_LEADER_BALANCE_H_
 #define KV739_SERVER_LEADER_BALANCE_H_
 
 #include <cstdint>
+#include <mutex>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -38,6 +41,23 @@ struct BalanceOptions {
   uint64_t look_ticks = 50;
   // For so long a leader stays where it has come to be.
   uint64_t rest_ticks = 500;
+};
+
+// For each other node, how many more groups this node leads than that one, of
+// the groups that have both as voters.
+using Lead = absl::flat_hash_map<raft::NodeId, int64_t>;
+
+// Adds up the leads that the loops of one node have counted. Threads: any.
+class LeadTable {
+ public:
+  // Returns the number of a new, empty part.
+  size_t AddPart();
+  // Replaces one part, and returns the sum of all parts.
+  Lead Publish(size_t part, const Lead& lead);
+
+ private:
+  std::mutex mutex_;  // guards parts_
+  std::vector<Lead> parts_;
 };
 
 class LeaderBalance {
@@ -58,18 +78,16 @@ class LeaderBalance {
   };
 
   LeaderBalance(const BalanceOptions& options, raft::NodeId self,
-                raft::Random* random)
-      : options_(options), self_(self), random_(random) {}
+                raft::Random* random, LeadTable* leads)
+      : options_(options), self_(self), random_(random), leads_(leads) {}
 
   // Is it time for a look? Asked once a tick.
   bool Due(uint64_t now);
-  // What to hand over now. To be given all groups at every look: a leader's
-  // rest begins when it is first seen.
+  // What to hand over now. To be given all groups of the loop at every look: a
+  // leader's rest begins when it is first seen.
   std::vector<Move> Look(absl::Span<const Group> groups, uint64_t now);
 
  private:
-  // Led by us less led by the other, of the groups that have both as voters.
-  using Lead = absl::flat_hash_map<raft::NodeId, int64_t>;
   Lead LeadOverOthers(absl::Span<const Group> groups) const;
   void FollowTerms(absl::Span<const Group> groups, uint64_t now);
   // Who should lead a group of ours instead; none if it stays.
@@ -84,6 +102,8 @@ class LeaderBalance {
   const BalanceOptions options_;
   const raft::NodeId self_;
   raft::Random* const random_;
+  LeadTable* const leads_;
+  const size_t part_ = leads_->AddPart();
   uint64_t next_look_ = 0;
   absl::flat_hash_map<raft::GroupId, Seen> seen_;  // those of the last look
 };

@@ -29,11 +29,14 @@ BalanceOptions TestOptions() {
 // Nodes 1 to n; groups of which everybody knows everything at once.
 class World {
  public:
-  explicit World(int nodes, uint64_t seed = 1) : dice_(seed) {
+  explicit World(int nodes, uint64_t seed = 1, size_t loops = 1)
+      : dice_(seed), loops_(loops), leads_(nodes) {
     for (int n = 1; n <= nodes; ++n) {
       nodes_.push_back(NodeId(n));
-      balances_.push_back(
-          std::make_unique<LeaderBalance>(TestOptions(), NodeId(n), &dice_));
+      for (size_t loop = 0; loop < loops; ++loop) {
+        balances_.push_back(std::make_unique<LeaderBalance>(
+            TestOptions(), NodeId(n), &dice_, &leads_[n - 1]));
+      }
     }
   }
 
@@ -58,10 +61,11 @@ class World {
   }
 
   // What `node` sees, and what it would do.
-  std::vector<LeaderBalance::Move> Look(NodeId node) {
+  std::vector<LeaderBalance::Move> Look(NodeId node, size_t loop = 0) {
     std::vector<LeaderBalance::Group> seen;
     for (LeaderBalance::Group group : groups_) {
       if (!std::count(group.voters.begin(), group.voters.end(), node)) continue;
+      if (group.id.value() % loops_ != loop) continue;
       if (group.leader == node) {
         group.able = group.voters;
         std::erase_if(group.able,
@@ -69,7 +73,7 @@ class World {
       }
       seen.push_back(std::move(group));
     }
-    return balances_[node.value() - 1]->Look(seen, now_);
+    return BalanceOf(node, loop).Look(seen, now_);
   }
 
   int Run(uint64_t ticks) {
@@ -78,8 +82,10 @@ class World {
       // All that look at this tick have decided before anything moves.
       std::vector<LeaderBalance::Move> all;
       for (NodeId node : nodes_) {
-        if (!balances_[node.value() - 1]->Due(now_)) continue;
-        for (const auto& move : Look(node)) all.push_back(move);
+        for (size_t loop = 0; loop < loops_; ++loop) {
+          if (!BalanceOf(node, loop).Due(now_)) continue;
+          for (const auto& move : Look(node, loop)) all.push_back(move);
+        }
       }
       for (const auto& move : all) Lead(move.group.value(), move.to);
       moves += static_cast<int>(all.size());
@@ -105,7 +111,13 @@ class World {
   }
 
  private:
+  LeaderBalance& BalanceOf(NodeId node, size_t loop) {
+    return *balances_[(node.value() - 1) * loops_ + loop];
+  }
+
   sim::SimRandom dice_;
+  const size_t loops_;
+  std::vector<LeadTable> leads_;
   uint64_t now_ = 1000;
   std::vector<NodeId> nodes_;
   NodeId down_;
@@ -119,6 +131,19 @@ TEST(LeaderBalance, OneMoreThanOthersIsNoReason) {
   world.Look(NodeId(2));
   world.Pass(200);
   EXPECT_TRUE(world.Look(NodeId(2)).empty());
+}
+
+TEST(LeaderBalance, TheGroupsOfAllLoopsCount) {
+  for (const size_t loops : {2, 4, 8}) {
+    for (const int groups : {5, 10, 23}) {
+      SCOPED_TRACE(testing::Message() << loops << " loops, " << groups);
+      World world(5, 1, loops);
+      world.AddForAll(groups, NodeId(1));
+      world.Run(3000);
+      EXPECT_EQ(world.Spread(), groups % 5 == 0 ? 0 : 1);
+      EXPECT_EQ(world.Run(1000), 0);
+    }
+  }
 }
 
 TEST(LeaderBalance, LeadersGoToTheirZoneAndAreSpreadThere) {
@@ -243,7 +268,8 @@ TEST(LeaderBalance, OffMeansOff) {
   BalanceOptions options = TestOptions();
   options.enabled = false;
   sim::SimRandom dice(1);
-  LeaderBalance balance(options, NodeId(1), &dice);
+  LeadTable leads;
+  LeaderBalance balance(options, NodeId(1), &dice, &leads);
   for (uint64_t now = 0; now < 1000; ++now) EXPECT_FALSE(balance.Due(now));
 }
 
