@@ -162,7 +162,7 @@ absl::Status RpcServer::Listen() {
                                  std::end(kOtherNames));
   names.insert(names.end(),
                {kKeyValueName, kKvStoreName, "grpc.health.v1.Health"});
-  reflection_ = MakeReflectionService(std::move(names));
+  reflection_ = MakeReflectionService(std::move(names), *loop_->callers());
   builder.RegisterService(reflection_.get());
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) {

@@ -7,10 +7,10 @@
 #include <grpcpp/support/method_handler.h>
 #include <grpcpp/support/sync_stream.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "grpc/reflection/v1alpha/reflection.pb.h"
+#include "kv/base/invariant.h"
 #include "server/rpc/bounded_request.h"
 #include "server/rpc/grpc_status.h"
 
@@ -19,18 +19,22 @@ namespace {
 
 class ReflectionService final : public grpc::Service {
  public:
-  explicit ReflectionService(std::vector<std::string> services)
-      : services_(std::move(services)) {
+  ReflectionService(std::vector<std::string> services, Callers callers)
+      : services_(std::move(services)), callers_(std::move(callers)) {
     services_.emplace_back("grpc.reflection.v1alpha.ServerReflection");
+    for (const std::string& name : services_) {
+      const File* const file = pool_.BuildFile(
+          ProtoOf(*Pool::generated_pool()->FindServiceByName(name)->file()));
+      KV739_KV_CHECK(file != nullptr, "the .proto files import nothing");
+    }
     // As generated code does it, but with a bounded request.
     AddMethod(new grpc::internal::RpcServiceMethod(
         "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
         grpc::internal::RpcMethod::BIDI_STREAMING,
         new grpc::internal::BidiStreamingHandler<ReflectionService,
                                                  BoundedRequest, Response>(
-            [](ReflectionService* self, grpc::ServerContext*, Call* call) {
-              return self->Serve(call);
-            },
+            [](ReflectionService* self, grpc::ServerContext* context,
+               Call* call) { return self->Serve(*context, call); },
             this)));
   }
 
@@ -39,11 +43,19 @@ class ReflectionService final : public grpc::Service {
   using Response = grpc::reflection::v1alpha::ServerReflectionResponse;
   using Call = grpc::ServerReaderWriter<Response, BoundedRequest>;
   using File = google::protobuf::FileDescriptor;
+  using FileProto = google::protobuf::FileDescriptorProto;
+  using Pool = google::protobuf::DescriptorPool;
 
   static constexpr size_t kMaxBytes = 16 << 10;
 
-  grpc::Status Serve(Call* call) const {
+  grpc::Status Serve(const grpc::ServerContext& context, Call* call) const {
+    Callers callers = callers_;
     while (true) {
+      // This comes before the read, so that a stranger holds no thread.
+      if (const absl::Status status = Admit(context, &callers); !status.ok()) {
+        callers.NoteRefused(context, "ServerReflection", status);
+        return ToGrpcStatus(status);
+      }
       Response response;
       Request& request = *response.mutable_original_request();
       BoundedRequest bounded{.message = &request, .max_bytes = kMaxBytes};
@@ -59,8 +71,14 @@ class ReflectionService final : public grpc::Service {
     }
   }
 
+  static absl::Status Admit(const grpc::ServerContext& context,
+                            Callers* callers) {
+    absl::Status status = callers->Check(context, CallerMust::kBeKnown);
+    if (!status.ok()) return status;
+    return callers->Claim(context, callers->Of(context).value_or(nullptr));
+  }
+
   absl::Status Answer(const Request& request, Response* response) const {
-    const auto& pool = *google::protobuf::DescriptorPool::generated_pool();
     switch (request.message_request_case()) {
       case Request::kListServices:
         for (const std::string& name : services_) {
@@ -69,18 +87,18 @@ class ReflectionService final : public grpc::Service {
         }
         return absl::OkStatus();
       case Request::kFileByFilename:
-        return Describe(pool.FindFileByName(request.file_by_filename()),
+        return Describe(pool_.FindFileByName(request.file_by_filename()),
                         response);
       case Request::kFileContainingSymbol:
         return Describe(
-            pool.FindFileContainingSymbol(request.file_containing_symbol()),
+            pool_.FindFileContainingSymbol(request.file_containing_symbol()),
             response);
       // The messages are proto3, and have no extensions.
       case Request::kFileContainingExtension:
         return absl::NotFoundError("there is no such extension");
       case Request::kAllExtensionNumbersOfType: {
         const std::string& type = request.all_extension_numbers_of_type();
-        if (pool.FindMessageTypeByName(type) == nullptr) {
+        if (pool_.FindMessageTypeByName(type) == nullptr) {
           return absl::NotFoundError("there is no such type");
         }
         response->mutable_all_extension_numbers_response()->set_base_type_name(
@@ -93,34 +111,33 @@ class ReflectionService final : public grpc::Service {
     return absl::UnimplementedError("unknown kind of request");
   }
 
-  // The file, followed by all that it imports.
+  static FileProto ProtoOf(const File& file) {
+    FileProto proto;
+    file.CopyTo(&proto);
+    return proto;
+  }
+
   static absl::Status Describe(const File* file, Response* response) {
     if (file == nullptr)
       return absl::NotFoundError("there is no such file or symbol");
-    std::vector<const File*> files = {file};
-    for (size_t next = 0; next < files.size(); ++next) {
-      google::protobuf::FileDescriptorProto proto;
-      files[next]->CopyTo(&proto);
-      response->mutable_file_descriptor_response()->add_file_descriptor_proto(
-          proto.SerializeAsString());
-      for (int i = 0; i < files[next]->dependency_count(); ++i) {
-        const File* const imported = files[next]->dependency(i);
-        if (std::find(files.begin(), files.end(), imported) == files.end()) {
-          files.push_back(imported);
-        }
-      }
-    }
+    response->mutable_file_descriptor_response()->add_file_descriptor_proto(
+        ProtoOf(*file).SerializeAsString());
     return absl::OkStatus();
   }
 
   std::vector<std::string> services_;
+  const Callers callers_;
+  // Has only the files of the services. The generated pool also has those of
+  // every library in the process.
+  Pool pool_;
 };
 
 }  // namespace
 
 std::unique_ptr<grpc::Service> MakeReflectionService(
-    std::vector<std::string> services) {
-  return std::make_unique<ReflectionService>(std::move(services));
+    std::vector<std::string> services, Callers callers) {
+  return std::make_unique<ReflectionService>(std::move(services),
+                                             std::move(callers));
 }
 
 }  // namespace kv739::server

@@ -12,11 +12,14 @@
 #include <string>
 #include <vector>
 
+#include "server/rpc/callers.h"
+
 namespace kv739::server {
 
-// Lists `services`, by their full names, and itself.
+// Describes `services`, given by their full names, and itself, to callers that
+// have some role. Each stream checks its caller with a copy of `callers`.
 std::unique_ptr<grpc::Service> MakeReflectionService(
-    std::vector<std::string> services);
+    std::vector<std::string> services, Callers callers);
 
 }  // namespace kv739::server
 

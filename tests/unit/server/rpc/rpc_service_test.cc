@@ -674,6 +674,11 @@ TEST_F(RpcServiceTest, ReflectionListsAndDescribesTheServices) {
               nullptr)
         << service.name();
   }
+  // The process knows this type, but no service uses it.
+  request.set_file_containing_symbol("google.protobuf.FileDescriptorProto");
+  ASSERT_TRUE(call->Write(request) && call->Read(&response));
+  EXPECT_EQ(response.error_response().error_code(),
+            grpc::StatusCode::NOT_FOUND);
   request.set_file_by_filename("missing.proto");
   ASSERT_TRUE(call->Write(request) && call->Read(&response));
   EXPECT_EQ(response.error_response().error_code(),
