@@ -131,6 +131,10 @@ Socket StartConnecting(const SocketAddress& address) {
   Socket fd(socket(address.storage.ss_family,
                    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!fd) return fd;
+  // The kernel may choose the port of a server that starts later. With this
+  // option that server can listen there all the same. gRPC sets it too.
+  const int on = 1;
+  setsockopt(fd.fd(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (connect(fd.fd(), reinterpret_cast<const sockaddr*>(&address.storage),
               address.size) != 0 &&
       errno != EINPROGRESS) {

@@ -148,6 +148,19 @@ Socket Connect(const std::string& from, const std::string& to) {
   return Socket(accept(listening->sockets[0].fd(), nullptr, nullptr));
 }
 
+TEST_F(BindAddressTest, OurOwnConnectionKeepsNoServerFromItsPort) {
+  const absl::StatusOr<Listening> first = ListenOn("127.0.0.1:0");
+  ASSERT_TRUE(first.ok()) << first.status();
+  const Socket connection =
+      StartConnecting(ResolveHostPort(first->addresses[0])->front());
+  sockaddr_storage own = {};
+  socklen_t size = sizeof own;
+  ASSERT_EQ(
+      getsockname(connection.fd(), reinterpret_cast<sockaddr*>(&own), &size),
+      0);
+  EXPECT_EQ(ListenOn(FormatAddress(own)).status(), absl::OkStatus());
+}
+
 TEST_F(BindAddressTest, ConnectionsShowWhetherTheyComeFromThisHost) {
   const std::string own = "203.0.113.7";
   ASSERT_TRUE(AddAddress(own));
