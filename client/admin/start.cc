@@ -373,6 +373,7 @@ bool Start::CaughtUpIn(
   }
   const std::string where = absl::StrCat("group ", group.id.value());
   if (leader == nullptr && answering + silent_ <= group.members.size() / 2) {
+    goals_.erase(group.id);  // of a leader that has stepped down since
     return true;
   }
   if (leader == nullptr) {

@@ -114,11 +114,13 @@ std::string NetworkAdvice(uint64_t group, uint64_t other) {
 
 std::string WhyLeaderless(const ClusterView& view, uint64_t group) {
   const GroupView* found = view.FindGroup(group);
-  if (found == nullptr || !found->leader.empty()) return "";
+  if (found == nullptr) return "";
   if (found->out_of_reach) return absl::StrCat("group ", group, kOutOfReach);
   const VoterCount voters = CountVoters(*found);
   if (voters.has_majority()) {
-    return absl::StrCat("group ", group, " has no leader");
+    return found->leader.empty()
+               ? absl::StrCat("group ", group, " has no leader")
+               : "";
   }
   return absl::StrCat("group ", group, " has no majority (", voters.reachable,
                       " of ", Count(voters.all, "voter"), " reachable)");

@@ -19,7 +19,8 @@ std::string RestoreAdvice(uint64_t group);
 std::string NetworkAdvice(uint64_t group, uint64_t other);
 
 // "group 2 has no majority (2 of 5 voters reachable)", "group 2 has no leader";
-// "" if it has a leader, or is not in the map.
+// "" if it has a leader, or is not in the map. A leader that has not yet
+// noticed the loss of its majority does not count.
 std::string WhyLeaderless(const ClusterView& view, uint64_t group);
 // The same for the first leaderless group that the move needs for its next
 // step.

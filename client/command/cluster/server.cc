@@ -35,10 +35,11 @@ int ServerList(Context& context) {
 std::string StartedWithoutLeader(const ClusterView& view,
                                  const std::string& address) {
   for (const GroupView& group : view.groups) {
-    if (group.leader.empty() &&
-        std::ranges::contains(group.members, address, &MemberView::server)) {
-      return "started; " + WhyLeaderless(view, group.id);
+    if (!std::ranges::contains(group.members, address, &MemberView::server)) {
+      continue;
     }
+    const std::string why = WhyLeaderless(view, group.id);
+    if (!why.empty()) return "started; " + why;
   }
   return "";
 }

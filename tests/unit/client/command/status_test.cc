@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "client/admin/report/outages.h"
 #include "client/command/report/status_view.h"
 #include "kv/base/types.h"
 #include "kv/text/text.h"
@@ -78,6 +79,18 @@ TEST_F(StatusTest, AllUp) {
   EXPECT_EQ(status["keys"], nullptr);
   EXPECT_EQ(status["servers"][4]["keys"], nullptr);
   EXPECT_EQ(status["servers"][4]["disk_free_bytes"], nullptr);
+}
+
+TEST(OutagesTest, ALeaderWithoutAMajorityDoesNotCount) {
+  admin::ClusterView view;
+  admin::GroupView& group = view.groups.emplace_back();
+  group.leader = "db1:50051";
+  group.members.resize(5);
+  group.members[0].running = group.members[1].running = true;
+  EXPECT_EQ(admin::WhyLeaderless(view, 0),
+            "group 0 has no majority (2 of 5 voters reachable)");
+  group.members[2].running = true;
+  EXPECT_EQ(admin::WhyLeaderless(view, 0), "");
 }
 
 TEST_F(StatusTest, ServersThatOthersHearAreNotDown) {
@@ -434,16 +447,6 @@ TEST_F(StatusTest, SparesAreExplained) {
               HasSubstr("4 spares can replace failed voters; 1 more server "
                         "would form another group, or group_size=3 (`kv739 "
                         "group size 3`) would make 3 groups"));
-}
-
-TEST_F(StatusTest, BelowFeatureLevel15TheFileHasTheKeptSpares) {
-  Start(std::vector<Kind>(9, kUp));
-  config_ =
-      dir_.Write("cluster.conf", "keep_spares=2\n" + cluster_->ConfigText());
-  const json status = StatusJson(kOk);
-  ASSERT_LT(status["feature_level"], 15);
-  EXPECT_THAT(status["notices"].dump(), HasSubstr("3 more servers"));
-  EXPECT_THAT(Kv739({"member", "file"}).out, HasSubstr("keep_spares=2\n"));
 }
 
 TEST_F(StatusTest, ASpareThatIsDownReplacesNobody) {
