@@ -6,6 +6,12 @@ if(KV739_STATIC_RUNTIME)
   add_link_options($<$<LINK_LANGUAGE:CXX>:-static-libstdc++> LINKER:--exclude-libs,libstdc++.a)
 endif()
 
+# A sanitizer's runtime is part of the program, and must replace functions of the C library.
+if(NOT KV739_SANITIZE)
+  set(hidden "$<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:LINKER:--version-script=${CMAKE_CURRENT_LIST_DIR}/program.map>")
+  add_link_options(${hidden})
+endif()
+
 # kv739_share_allocation(library): the library frees what Abseil allocates, so both must use the
 # process's operators new and delete, which a program or its sanitizer may replace. A stub that is
 # named like the system's libstdc++ keeps the linker from taking them out of the archive.

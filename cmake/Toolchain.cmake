@@ -189,8 +189,6 @@ elseif(KV739_SANITIZE AND NOT KV739_FUZZ)
   set(KV739_QUICK_BUILD 1)
 else()
   set(KV739_QUICK_BUILD $<CONFIG:RelWithDebInfo>)
-  string(APPEND CMAKE_EXE_LINKER_FLAGS_RELWITHDEBINFO
-    " \"-Wl,--version-script=${CMAKE_CURRENT_LIST_DIR}/unoptimized_templates.map\"")
 endif()
 
 # kv739_seldom(target [ONCE]): barely optimizes a target in developers' builds. Only

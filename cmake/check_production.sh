@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # check_production.sh COMPILE_COMMANDS [BINARY...]: checks that every source of the
-# product is compiled optimized and hardened, and that the binaries show it. Prints
-# each problem and exits with status 1.
+# product is compiled optimized and hardened, that the binaries show it, and that they
+# export nothing by accident. Prints each problem and exits with status 1.
 set -euo pipefail
 export LC_ALL=C
 commands=${1:?usage: check_production.sh COMPILE_COMMANDS [BINARY...]}
@@ -43,6 +43,7 @@ for binary in "$@"; do
   # The compiler checks calls such as memcpy only where it knows the buffer's size,
   # so a fortified binary may have no checked call. It does check formatted output.
   has ' __[a-z0-9_]+_chk\b' || ! has ' UND [a-z]*printf\b' || problem 'no fortified calls'
+  "$(dirname "${BASH_SOURCE[0]}")/check_exports.sh" "$binary" || failed=1
 done
 
 if ((failed)); then

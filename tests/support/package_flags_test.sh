@@ -54,9 +54,7 @@ for name in listing exporter importer bulk_writer encoder record_reader text; do
   [[ $level == ' -O2' ]] || fail "$name.cc loops over keys, but is compiled with '$level'"
 done
 
-if nm -DC --defined-only "$build/server/kv739d" | grep -F '>::_M_append('; then
-  fail "RocksDB would call the server's unoptimized copy of std::string"
-fi
+cmake/check_exports.sh "$build"/{server/kv739d,client/command/kv739{,-backup},client/lib739kv.so}
 
 # A program that is compiled and linked with the flags of the packaged server.
 cat >"$dir/tiny.c" <<'END'
@@ -64,11 +62,11 @@ cat >"$dir/tiny.c" <<'END'
 int main(int argc, char** argv) {
   char line[64];
   snprintf(line, sizeof line, "%d %s", argc, argv[0]);
-  return puts(line) < 0;
+  return fputs(line, stdout) < 0;
 }
 END
 commands=$(ninja -C "$dir/build" -t commands kv739d)
-mapfile -t flags < <(grep -oE -e ' (-fstack-protector|-D_FORTIFY_SOURCE|-Wl,-z,|-fuse-ld=)[^ ]*' \
+mapfile -t flags < <(grep -oE -e ' (-fstack-protector|-D_FORTIFY_SOURCE|-Wl,-z,|-Wl,--version|-fuse-ld=)[^ ]*' \
   <<<"$commands" | tr -d ' ' | sort -u)
 compile() { cc -O2 "${flags[@]}" "$@" -o "$dir/tiny" "$dir/tiny.c"; }
 compile -shared -fPIC
@@ -86,6 +84,14 @@ done <<'END'
 -fno-stack-protector no stack protector
 -U_FORTIFY_SOURCE no fortified calls
 END
+
+# The linker exports a function that a system library has too, unless our flags hide it.
+echo 'int rand(void) { return 4; }' >>"$dir/tiny.c"
+compile
+"$check" "$package" "$dir/tiny"
+cc -O2 -o "$dir/tiny" "$dir/tiny.c"
+rejects 'tiny: exports rand' "$check" "$package" "$dir/tiny"
+compile -U_FORTIFY_SOURCE
 
 # CPack runs the check on the files that it is about to pack.
 mkdir -p "$dir/staged/kv739/usr/bin"
