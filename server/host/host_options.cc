@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <cstdlib>
 
+#include "absl/strings/numbers.h"
 #include "server/log/logging.h"
 #include "server/os/usable_memory.h"
 
@@ -37,12 +39,22 @@ raft::Options RaftOptions(const Settings& settings) {
   return options;
 }
 
+// Tests of real servers pretend to run on a larger host.
+int UsableCores() {
+  const char* const pretended = std::getenv("KV739_TEST_CORES");
+  if (int cores = 0;
+      pretended != nullptr && absl::SimpleAtoi(pretended, &cores)) {
+    return cores;
+  }
+  cpu_set_t allowed;
+  if (sched_getaffinity(0, sizeof allowed, &allowed) != 0) return 1;
+  return CPU_COUNT(&allowed);
+}
+
 // The other three are for the log, the store and connections.
 int LoopsForProcessors() {
   constexpr int kProcessorsOfALoop = 4;
-  cpu_set_t allowed;
-  if (sched_getaffinity(0, sizeof allowed, &allowed) != 0) return 1;
-  return std::max(1, CPU_COUNT(&allowed) / kProcessorsOfALoop);
+  return std::max(1, UsableCores() / kProcessorsOfALoop);
 }
 
 }  // namespace
