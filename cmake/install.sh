@@ -45,6 +45,7 @@ declare -Ar PACKAGES=(
   [wheel]='python3 dpkg-dev binutils'
   [format]='clang-format'
   [tidy]='clang-tidy-22'
+  # And staticcheck with Go, which are unpacked below.
   [lint]='shellcheck flake8 mypy eslint'
   [released]='python3 zstd'
   [abi]='abigail-tools'
@@ -117,6 +118,7 @@ install_packages() {
     conda_tool kubernetes-helm helm
     unpack_go
   fi
+  if [[ " $* " == *' lint '* ]]; then unpack_go; unpack_staticcheck; fi
   if [[ " $* " == *' kubernetes '* ]]; then
     # The oldest version that pauses between the pods of an update.
     conda_tool kubernetes-client=1.34 kubectl
@@ -275,6 +277,12 @@ unpack_go() {
     printf '%s\n' "require $module $version" "replace $module => $directory" >>"$home/go.mod"
   done
   printf '%s\n' 'go 1.24.0' 'use .' 'use ../../client/go' >"$home/go.work"
+}
+
+unpack_staticcheck() {
+  [[ -f $STATE/go/go.work && ! -x $STATE/tools/staticcheck && ${KV739_NO_INSTALL:-} != 1 ]] || return 0
+  unpack_go_packages staticcheck go-staticcheck
+  ln -sf ../go/usr/bin/go-staticcheck "$STATE/tools/staticcheck"
 }
 
 unpack_etcd_client() {

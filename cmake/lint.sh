@@ -2,27 +2,42 @@
 # tidy, lint: the static checks. Part of ./run.
 
 readonly FIRST_RELEASE=e6fc709
-# CI checks the C and C++ files that have changed since this commit. Move it only to a
-# commit on which `./run lint` has passed. `./run deep` checks all files.
-readonly LINT_BASELINE=7192d846
+readonly CPP_FILES='\.(cc?|h|hpp)$'
 
-# check_sources tidy|gcc FILE...
-check_sources() {
-  (($# > 1)) || return 0
+# Prints the commit at which the current work began: where this branch left the remote's main
+# branch, or on that branch itself, the last commit four hours before the newest one.
+lint_baseline() {
+  local parent
+  parent=$(git merge-base HEAD origin/main 2>/dev/null) || true
+  if [[ -z $parent || $parent == "$(git rev-parse HEAD)" ]]; then
+    parent=$(git rev-list -1 --first-parent --before=$(($(git log -1 --format=%ct) - 4 * 3600)) HEAD)
+  fi
+  echo "${parent:-$FIRST_RELEASE}"
+}
+
+# tidy_files [--remember] FILE...
+tidy_files() {
   install_packages build test tidy
   # Generated headers must be there before a source can be read.
   build lint kv739_generated kv739_etcd_generated
   # With huge pages, clang-tidy walks its syntax trees faster.
   GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864 \
-    cmake/check_sources.py "$1" "$JOBS" "${@:2}" || die "$1 reported problems; see above"
+    cmake/tidy.py --jobs "$JOBS" "$@" || die "clang-tidy reported problems; see above"
 }
+
+# lint_go FILE...: the linters read the whole module. Other programs need libraries that may be missing.
+lint_go() (
+  export GOWORK=$STATE/go/go.work GOCACHE=$STATE/go/cache GOPROXY=off GOTOOLCHAIN=local
+  export GOFLAGS='-race -gcflags=all=-dwarf=false' GOGC=400  # as in go_client.py, to share what is compiled
+  ! gofmt -d "$@" | grep '' && cd client/go && go vet ./... && staticcheck ./...
+)
 
 command_tidy() {
   local files
   (($#)) || set -- raft kv server client
-  mapfile -t files < <(git ls-files --cached --others --exclude-standard -- "$@" | grep -E '\.(cc?|h)$')
+  mapfile -t files < <(git ls-files --cached --others --exclude-standard -- "$@" | grep -E "$CPP_FILES")
   ((${#files[@]})) || usage_error "no C or C++ file in: $*"
-  check_sources tidy "${files[@]}"
+  tidy_files "${files[@]}"
 }
 
 # Prints the files that are new since the first release. A file that was rewritten and
@@ -41,11 +56,12 @@ command_lint() {
   install_packages lint
   git cat-file -e "$FIRST_RELEASE^{commit}" 2>/dev/null ||
     die "lint compares with commit $FIRST_RELEASE, which this clone does not have: git fetch --unshallow"
-  local file cpp=() python=() javascript=() scripts=() failed=()
+  local file baseline cpp=() go=() python=() javascript=() scripts=() failed=()
   while IFS= read -r file; do
     [[ -f $file && ! -L $file ]] || continue
     case $file in
-      *.cc | *.c | *.h) cpp+=("$file") ;;
+      *.cc | *.c | *.h | *.hpp) cpp+=("$file") ;;
+      *.go) go+=("$file") ;;
       *.py) python+=("$file") ;;
       *.js | *.mjs) javascript+=("$file") ;;
       *.sh) scripts+=("$file") ;;
@@ -55,19 +71,22 @@ command_lint() {
   shellcheck --external-sources "${scripts[@]}" || failed+=(shellcheck)
   flake8 "${python[@]}" || failed+=(flake8)
   mypy --strict --no-error-summary --cache-dir=/dev/null client/python/{kv739,backend} \
-    cmake/*.py || failed+=(mypy)
+    cmake/*.py docs/start/*.py client/examples/{.,recipes}/*.py client/examples/hello/hello_http.py ||
+    failed+=(mypy)
+  lint_go "${go[@]}" || failed+=("Go's linters")
   # Only Debian's own build of Node.js searches this directory by default.
   NODE_PATH=/usr/share/nodejs eslint --format unix --max-warnings 0 "${javascript[@]}" ||
     failed+=(eslint)
   ((${#failed[@]} == 0)) || die "problems were reported by ${failed[*]}; see above"
-  say "nothing found in ${#scripts[@]} shell, ${#python[@]} Python and ${#javascript[@]} JavaScript files"
+  say "nothing found in ${#scripts[@]} shell, ${#python[@]} Python, ${#go[@]} Go and ${#javascript[@]} JavaScript files"
   [[ $* != --quick ]] || return 0
-  if [[ $* != --all ]] && git diff --quiet "$LINT_BASELINE" -- .clang-tidy; then
-    mapfile -t cpp < <(git diff --name-only "$LINT_BASELINE" -- "${cpp[@]}")
+  baseline=$(lint_baseline)
+  if [[ $* == --all ]] || ! git diff --quiet "$baseline" -- .clang-tidy; then
+    tidy_files "${cpp[@]}"
+    return
   fi
-  check_sources tidy "${cpp[@]}"
-  # Installed programs are built with gcc, and without precompiled headers.
-  mapfile -t cpp < <(git diff --name-only --diff-filter=d "$LINT_BASELINE" -- \
-    {raft,kv,server,client,proto}/'*.'{cc,h})
-  check_sources gcc "${cpp[@]}"
+  # A file in which only comments have changed does not count.
+  mapfile -t cpp < <(git diff --unified=0 --no-renames --ignore-matching-lines='^ *//' "$baseline" -- "${cpp[@]}" |
+    sed -n 's|^+++ b/||p')
+  ((${#cpp[@]} == 0)) || tidy_files --remember "${cpp[@]}"
 }

@@ -11,10 +11,10 @@ import kv739
 from kv739 import Operation
 
 
-async def lead(client, name):
+async def lead(client: kv739.AsyncClient, name: str) -> bool:
     """Returns False if the lock is lost before the work is done."""
     async with client.elect("leader/mailer", name, ttl=10) as term:
-        print("the leader is", (await client.get("leader/mailer")).decode())
+        print("the leader is", (await client.get("leader/mailer") or b"").decode())
         for _ in range(3):
             work = Operation.append("mailer/log", name + " ")
             if not await client.transaction(if_=[term.guard], then=[work]):
@@ -24,7 +24,7 @@ async def lead(client, name):
     return True
 
 
-async def candidate(client, name):
+async def candidate(client: kv739.AsyncClient, name: str) -> None:
     while True:
         try:
             if await lead(client, name):
@@ -36,10 +36,10 @@ async def candidate(client, name):
             await asyncio.sleep(1)
 
 
-async def main():
+async def main() -> None:
     async with kv739.connect_async() as client:
         await asyncio.gather(candidate(client, "node-1"), candidate(client, "node-2"))
-        print((await client.get("mailer/log")).decode())
+        print((await client.get("mailer/log") or b"").decode())
 
 
 asyncio.run(main())

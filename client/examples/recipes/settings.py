@@ -5,12 +5,14 @@ listing, and once started survives any outage. Keep settings that must change to
 """
 
 import logging
+from collections.abc import Iterator
 
 import kv739
 
 
-def configurations(client, prefix):
-    settings, complete = {}, False
+def configurations(client: kv739.Client, prefix: str) -> Iterator[dict[str, str]]:
+    settings: dict[str, str] = {}
+    complete = False
     with client.watch(prefix=prefix, list=True, relist=True) as watch:
         while True:
             try:

@@ -10,11 +10,11 @@ import kv739
 from kv739 import Operation
 
 
-def transfer(client, receipt, source, target, amount):
+def transfer(client: kv739.Client, receipt: str, source: str, target: str, amount: int) -> str:
     if source == target or amount <= 0:
         raise ValueError("invalid transfer")
 
-    def move(values):
+    def move(values: dict[str, bytes | None]) -> list[Operation] | None:
         if values[receipt] is not None:
             return None  # already done
         left = int(values[source] or 0) - amount

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs gofmt, go vet and the tests of client/go, with the race detector, in a private network.
+"""Runs the tests of client/go, with the race detector, in a private network.
 
 It uses the Go that `./run install test` unpacks. Further arguments go to `go test`.
 """
@@ -41,14 +41,10 @@ def main() -> None:
             sandbox.environment["TEST_MAY_CHANGE_ROUTES"] = "1"
         else:
             print("WARNING: `ip rule` failed, so no test makes a partition", flush=True)
-        # All commands have the same flags, so that they share what they compile.
         environment = go_environment(sandbox.environment, "-race -gcflags=all=-dwarf=false")
         environment |= {"GOGC": "400", "TMPDIR": str(sandbox.home)}
-        for command in (["sh", "-c", "! gofmt -d . | grep ''"],
-                        ["go", "vet", "./..."],
-                        ["go", "test", "-count=1", "-parallel=8", *arguments, "."]):
-            if subprocess.run(command, cwd=MODULE, env=environment).returncode != 0:
-                sys.exit(f"failed: {' '.join(command)}")
+        sys.exit(subprocess.run(["go", "test", "-count=1", "-parallel=8", *arguments, "."],
+                                cwd=MODULE, env=environment).returncode)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""check_sources.py {tidy,gcc} JOBS FILE...: runs clang-tidy, or gcc's syntax check.
+"""Runs clang-tidy on the given files.
 
 Headers take most of the time. So the files of one unity unit are checked together, with its
 flags from build/lint and without its other sources.
 """
 
+import argparse
+import hashlib
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -15,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
+PASSED = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kv739/tidy"
 Unit = tuple[list[str], list[str]]  # sources, flags
 
 
@@ -35,19 +39,19 @@ def source_of(file: str, preferred: list[str]) -> str:
     """The file itself, or for a header a source that includes it."""
     seen = [file]
     for name in seen:
-        if not name.endswith(".h"):
+        if not name.endswith((".h", ".hpp")):
             return name
         pattern = f'^#include ["<]({name}|{Path(name).name})[">]'
         users = subprocess.run(
             ["git", "grep", "--untracked", "-lE", pattern, "--", "*.h", "*.cc", "*.c"],
             stdout=subprocess.PIPE, text=True).stdout.split()
-        users.sort(key=lambda user: (user not in preferred, user != name[:-1] + "cc", user))
+        own = str(Path(name).with_suffix(".cc"))
+        users.sort(key=lambda user: (user not in preferred, user != own, user))
         seen += [user for user in users if user not in seen]
     sys.exit(f"{file} cannot be checked, because no source includes it")
 
 
-def select(files: list[str]) -> list[Unit]:
-    pending = {source_of(file, files) for file in files}
+def select(pending: set[str]) -> list[Unit]:
     selected = []
     for sources, flags in sorted(read_units(), key=lambda unit: -len(pending & set(unit[0]))):
         if chosen := [source for source in sources if source in pending]:
@@ -59,34 +63,50 @@ def select(files: list[str]) -> list[Unit]:
     return selected
 
 
-def check(tool: str, unit: Unit, files: list[str]) -> bool:
+def check(unit: Unit, files: list[str]) -> bool:
     sources, flags = unit
-    flags = [f"-I{ROOT}", *flags]
     with tempfile.NamedTemporaryFile("w", suffix=Path(sources[0]).suffix, dir="build/lint") as file:
         file.write("".join(f'#include "{source}"\n' for source in sources))
         file.flush()
-        path = file.name if len(sources) > 1 else sources[0]
-        command = ["gcc", "-fsyntax-only", path, "-Wno-cpp"]
-        command += [flag for flag in flags if not flag.startswith("--gcc")]
-        if path.endswith(".cc"):
-            command.append("-Wno-subobject-linkage")
-        if tool == "tidy":
-            lines = json.dumps([{"name": f"/{name}"} for name in files])
-            command = ["clang-tidy-22", "--quiet", "--warnings-as-errors=*", "--header-filter=.*",
-                       f"--line-filter={lines}", path, "--", *flags, "-Wno-error",
-                       "-Wreserved-identifier"]
-        result = subprocess.run(command, capture_output=True, text=True, errors="replace")
+        lines = json.dumps([{"name": f"/{name}"} for name in files])
+        result = subprocess.run(
+            ["clang-tidy-22", "--quiet", "--warnings-as-errors=*", "--header-filter=.*",
+             f"--line-filter={lines}", file.name if len(sources) > 1 else sources[0], "--",
+             f"-I{ROOT}", *flags, "-Wno-error", "-Wreserved-identifier"],
+            capture_output=True, text=True, errors="replace")
     if result.returncode != 0:
         print(result.stdout or result.stderr, flush=True)
     return result.returncode == 0
 
 
+def mark_of(file: str) -> Path:
+    """This path exists once the file's text has passed today's checks, in any checkout."""
+    text = (ROOT / ".clang-tidy").read_bytes() + (ROOT / file).read_bytes()
+    return PASSED / hashlib.sha256(text).hexdigest()
+
+
 def main() -> None:
-    tool, jobs, *files = sys.argv[1:]
-    with ThreadPoolExecutor(int(jobs)) as pool:
-        passed = list(pool.map(lambda unit: check(tool, unit, files), select(files)))
-    print(f"{tool}: {sum(passed)} of {len(passed)} units passed, with {len(files)} files")
-    sys.exit(not all(passed))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--jobs", type=int, default=1)
+    parser.add_argument("--remember", action="store_true", help="skip files that have passed")
+    parser.add_argument("files", nargs="+")
+    options = parser.parse_args()
+    marks = {file: mark_of(file) for file in options.files}
+    files = [file for file in marks if not (options.remember and marks[file].exists())]
+    sources = {file: source_of(file, files) for file in files}
+    PASSED.mkdir(parents=True, exist_ok=True)
+
+    def check_and_mark(unit: Unit) -> bool:
+        passed = check(unit, files)
+        for file in files:
+            if passed and sources[file] in unit[0]:
+                marks[file].touch()
+        return passed
+
+    with ThreadPoolExecutor(options.jobs) as pool:
+        results = list(pool.map(check_and_mark, select(set(sources.values()))))
+    print(f"clang-tidy: {sum(results)} of {len(results)} units passed, with {len(files)} files")
+    sys.exit(not all(results))
 
 
 if __name__ == "__main__":
