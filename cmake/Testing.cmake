@@ -58,6 +58,10 @@ function(kv739_test_options program)
   endif()
 endfunction()
 
+# Each test with its program, so that ./run builds only what a selection of tests needs.
+set(KV739_TEST_PROGRAMS ${PROJECT_BINARY_DIR}/test_programs.txt)
+file(WRITE ${KV739_TEST_PROGRAMS} "")
+
 # What all tests have, however their programs are made.
 function(kv739_add_test name program)
   cmake_parse_arguments(T "" "TIMEOUT" "ARGS;LABELS" ${ARGN})
@@ -81,6 +85,7 @@ function(kv739_add_test name program)
   add_test(NAME ${name} COMMAND ${program} ${T_ARGS} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${T_TIMEOUT})
   set_property(GLOBAL PROPERTY KV739_PROGRAM_OF_${name} ${program})
+  file(APPEND ${KV739_TEST_PROGRAMS} "${name} ${program}\n")
   foreach(label ${T_LABELS})
     kv739_label(${label} ${name})
   endforeach()

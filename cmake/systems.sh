@@ -31,7 +31,7 @@ command_try_system() {
         ;;
       test)
         in_tree ./run install test
-        in_tree_offline "KV739_TEST_TRIES=${KV739_TEST_TRIES:-1} ./run test"
+        in_tree_offline './run test'
         ;;
       mixed)
         command_build release kv739d kv739 kv739-backup

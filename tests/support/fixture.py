@@ -69,6 +69,9 @@ def _unshare_network() -> None:
         Path("/proc/self/gid_map").write_text(f"0 {group} 1")
     with socket.socket() as handle:
         fcntl.ioctl(handle, siocsifflags, struct.pack("16sH22x", b"lo", iff_up))
+    # A connection of curl or Python would otherwise keep a later server from its default port.
+    with contextlib.suppress(OSError):  # a container may have made the file read-only
+        Path("/proc/sys/net/ipv4/ip_local_reserved_ports").write_text("50051-50150,60051-60150")
 
 
 @functools.cache
@@ -170,7 +173,8 @@ class Sandbox(contextlib.ExitStack):
         self.home = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="kv739-")))
         # Nothing else is inherited: the caller's KV739_ variables belong to another cluster.
         self.environment = {"PATH": os.environ["PATH"] + ":/usr/sbin:/sbin", "LC_ALL": "C.UTF-8",
-                            "HOME": str(self.home), "PYTHONDONTWRITEBYTECODE": "1"}
+                            "HOME": str(self.home), "PYTHONDONTWRITEBYTECODE": "1",
+                            "KV739_TEST_CORES": os.environ.get("KV739_TEST_CORES", "")}
         self.processes: list[Process] = []
         self.push(lambda failure, *_: self.print_logs() if failure else None)
 

@@ -196,7 +196,7 @@ def imitate_checkout(directory: Path, build: Path, environment: dict[str, str]) 
     (directory / "config").symlink_to(ROOT / "config")
     (directory / "build").mkdir()
     (directory / "build/release").symlink_to(build.resolve())
-    kept = ("HOME", "LC_ALL", "KV739_RUN_DIR")
+    kept = ("HOME", "LC_ALL", "KV739_RUN_DIR", "KV739_TEST_CORES")
     return {"PATH": os.environ["PATH"]} | {name: environment[name] for name in kept}
 
 
