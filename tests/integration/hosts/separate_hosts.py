@@ -38,6 +38,11 @@ def readme_command(start: str) -> str:
     return line
 
 
+def open_ports(host: Host) -> list[int]:
+    return sorted({int(port) for port in re.findall(
+        r"(?m)^\S+ +\d+ +\d+ +\S+:(\d+) ", host.run("ss -Hltn").stdout)})
+
+
 class HostsCase(unittest.TestCase):
     def run(self, result: Any = None) -> None:
         fixture.enter_private_network(required=True)
@@ -283,8 +288,7 @@ class Pages(HostsCase):
 
     def try_every_port(self, stranger: Host, server: Host) -> list[int]:
         """Only metrics and probes may respond. Returns the ports."""
-        ports = {int(port) for port in re.findall(
-            r"(?m)^\S+ +\d+ +\d+ +\S+:(\d+) ", server.run("ss -Hltn").stdout)}
+        ports = open_ports(server)
         for port in ports:
             address = f"{server.name}:{port}"
             # gRPC answers every request of HTTP/2 with 200; kv739 tries that protocol below.
@@ -302,7 +306,7 @@ class Pages(HostsCase):
                     f"for verb in 'get greeting' 'del greeting' 'server kill {address}'; do"
                     f" ({kv739} $verb && echo SUCCEEDED) & done; wait")
                 self.assertNotRegex(result.stdout, "SUCCEEDED|hello", (address, options))
-        return sorted(ports)
+        return ports
 
     def test_the_readme_and_a_stranger(self) -> None:
         self.follow("README.md")
@@ -339,6 +343,46 @@ class Pages(HostsCase):
         self.assertEqual(self.follow("docs/start/cluster.md").splitlines()[-1], "hello")
         saved = self.site.kv739("export", "--from", "/var/backups/kv739/main")
         self.assertIn("hello", saved.stdout)
+
+
+class Stranger(HostsCase):
+    HOSTS = 4
+
+    def sweep(self, server: Host) -> dict[str, list[str]]:
+        """What a host without credentials is served at the ports of a server."""
+        stranger = self.site.hosts["db4"].run(
+            f"GRPC_VERBOSITY=NONE {Path(__file__).resolve().with_name('stranger.py')} {server.name}"
+            f" ca.crt openapi.json commands {' '.join(map(str, open_ports(server)))}")
+        return json.loads(stranger.stdout)
+
+    def test_every_call_and_route(self) -> None:
+        self.maxDiff = None
+        hosts = self.set_up_all(SERVERS)
+        for host in hosts:
+            host.write(CLUSTER_FILE, "".join(f"{server} resp=6379\n" for server in SERVERS))
+        self.start_cluster(hosts)
+        self.site.kv739("put", "greeting", "hello")
+        home = self.site.hosts["db4"].home
+        self.site.app.run(
+            f"kv739 cert cluster cluster.pem --write-ca {home}/ca.crt; cd {home};"
+            f" {CURL} --fail --cacert ca.crt https://db1:8080/openapi.json >openapi.json;"
+            f" REDISCLI_AUTH={self.add_token('ann', 'admin')} redis-cli -h db1 --tls"
+            " --cacert ca.crt command list >commands")
+        self.assertIn("flushall", (home / "commands").read_text().split())
+
+        health = ["grpc.health.v1.Health/Check", "grpc.health.v1.Health/Watch"]
+        public = ["/", "/healthz", "/openapi.json", "/readyz"]
+        self.assertEqual(self.sweep(hosts[0]), {
+            "6379 Redis with TLS": ["quit"], "8080 HTTP with TLS": public,
+            "9090 HTTP": public, "50051 gRPC with TLS": health})
+        self.site.kv739("server", "stop", "db3:50051")
+        hosts[2].service.says("waiting for a start request")
+        self.assertEqual(self.sweep(hosts[2]), {"60051 gRPC with TLS": []})
+
+        for host in hosts:
+            host.service.check_running()
+            self.assertEqual(host.service.output().count("Started server"), 1)
+        self.assertEqual(self.site.kv739("get", "greeting").stdout.strip(), "hello")
 
 
 class Closing(HostsCase):

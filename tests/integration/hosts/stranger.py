@@ -1,0 +1,154 @@
+#!/usr/bin/python3
+"""Tries every gRPC call, HTTP route and Redis command on ports of one server, without credentials.
+
+separate_hosts.py runs it on a host of its private network. It prints as JSON, for each protocol
+that a port speaks, what was not rejected.
+"""
+
+import argparse
+import contextlib
+import http.client
+import json
+import re
+import socket
+import ssl
+import subprocess
+import tempfile
+from pathlib import Path
+
+import grpc
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+
+PROTO = Path(__file__).resolve().parents[3] / "proto"
+TIMEOUT_S = 30
+REJECTED = {grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED,
+            grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.INVALID_ARGUMENT}
+
+
+def grpc_methods():
+    with tempfile.NamedTemporaryFile() as out:
+        subprocess.run(["protoc", f"-I{PROTO}", f"-o{out.name}", *PROTO.rglob("*.proto")],
+                       check=True)
+        files = descriptor_pb2.FileDescriptorSet.FromString(out.read()).file
+    pool = descriptor_pool.DescriptorPool()
+    for file in files:
+        pool.Add(file)
+        for service in pool.FindFileByName(file.name).services_by_name.values():
+            yield from service.methods
+
+
+def new_message(descriptor):
+    return message_factory.MessageFactory(descriptor.file.pool).GetPrototype(descriptor)()
+
+
+def requests(descriptor):
+    """An empty request, one with only the texts, and one with every field."""
+    def fill(message, numbers, depth=0):
+        for field in message.DESCRIPTOR.fields:
+            repeated = field.label == field.LABEL_REPEATED
+            if field.message_type:
+                if depth < 3 and not field.message_type.GetOptions().map_entry:
+                    inner = getattr(message, field.name)
+                    fill(inner.add() if repeated else inner, numbers, depth + 1)
+                continue
+            value = {field.TYPE_STRING: "greeting", field.TYPE_BYTES: b"greeting"}.get(field.type)
+            if value is None and not numbers:
+                continue
+            if repeated:
+                getattr(message, field.name).append(value or 1)
+            else:
+                setattr(message, field.name, value or 1)
+        return message
+    return [new_message(descriptor), *(fill(new_message(descriptor), n) for n in (False, True))]
+
+
+def is_refusal(message):
+    """It has an error, or consists of results that all have one."""
+    if "error" in message.DESCRIPTOR.fields_by_name and message.HasField("error"):
+        return True
+    results = getattr(message, "results", [])
+    return bool(results) and all(map(is_refusal, results))
+
+
+def try_grpc(options, port, tls):
+    target, settings = f"{options.host}:{port}", [("grpc.enable_http_proxy", 0)]
+    served = set()
+    with (grpc.secure_channel(target, grpc.ssl_channel_credentials(options.ca.read_bytes()),
+                              settings)
+          if tls else grpc.insecure_channel(target, settings)) as channel:
+        for method in grpc_methods():
+            name = f"{method.containing_service.full_name}/{method.name}"
+            decode = new_message(method.output_type).FromString
+            for request in requests(method.input_type):
+                call = channel.stream_stream(f"/{name}", response_deserializer=decode)(
+                    iter([request.SerializeToString()]), TIMEOUT_S)
+                try:
+                    response = next(call, None)
+                    if response is not None and not is_refusal(response):
+                        served.add(name)
+                except grpc.RpcError as error:
+                    if error.code() not in REJECTED:
+                        if not call.initial_metadata() and "failed to connect" in error.details():
+                            return None
+                        if error.code() != grpc.StatusCode.NOT_FOUND or "health" not in name:
+                            served.add(f"{name}: {error.code().name} {error.details()}")
+                call.cancel()
+    return served
+
+
+def connect(options, port, tls):
+    connection = socket.create_connection((options.host, port), TIMEOUT_S)
+    if not tls:
+        return connection
+    context = ssl.create_default_context(cafile=options.ca)
+    return context.wrap_socket(connection, server_hostname=options.host)
+
+
+def try_http(options, port, tls):
+    def status(method, path):
+        with contextlib.closing(http.client.HTTPConnection(options.host, port)) as client:
+            client.sock = connect(options, port, tls)
+            client.request(method, path, None if method in ("GET", "HEAD") else "{}",
+                           {"Content-Type": "application/json"})
+            return client.getresponse().status
+    try:
+        status("GET", "/readyz")
+    except (OSError, http.client.HTTPException):
+        return None
+    paths = ["/", "/metrics", *json.loads(options.openapi.read_text())["paths"]]
+    return {path for path in paths for method in ("GET", "HEAD", "PUT", "POST", "DELETE")
+            if status(method, re.sub(r"{.*?}", "greeting", path)) not in (400, 401, 403, 404, 405)}
+
+
+def try_redis(options, port, tls):
+    def reply(*words):
+        with connect(options, port, tls) as connection, connection.makefile("rb") as replies:
+            connection.sendall(f"*{len(words)}\r\n".encode() + "".join(
+                f"${len(word)}\r\n{word}\r\n" for word in words).encode())
+            return replies.readline()
+    try:
+        if not reply("PING", "x" * 64).startswith((b"-NOAUTH", b"$")):
+            return None
+    except OSError:
+        return None
+    return {name for name in options.commands.read_text().split() for count in (0, 1, 2)
+            if not reply(name, *["greeting"] * count).startswith(b"-")}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("host")
+    parser.add_argument("ca", type=Path)
+    parser.add_argument("openapi", type=Path, help="a copy of /openapi.json")
+    parser.add_argument("commands", type=Path, help="the names of all Redis commands")
+    parser.add_argument("ports", type=int, nargs="+")
+    options = parser.parse_args()
+    results = {f"{port} {name}{' with TLS' * tls}": attempt(options, port, tls)
+               for port in options.ports for tls in (False, True)
+               for name, attempt in (("gRPC", try_grpc), ("HTTP", try_http), ("Redis", try_redis))}
+    print(json.dumps({way: sorted(served) for way, served in results.items()
+                      if served is not None}))
+
+
+if __name__ == "__main__":
+    main()
