@@ -81,6 +81,7 @@ int Status(Context& context, bool wait) {
     const absl::Time asked = SteadyNow();
     const ClusterAnswers answers = (*client)->Ask(time);
     ClusterView seen = BuildView(answers, (*client)->file());
+    const bool was_settled = view.Settled();
     // Servers only seem unreachable when the deadline cuts the look short.
     if (time == each || seen.AllGroupsLed()) view = std::move(seen);
     if (const std::string rejection = context.Rejection(answers.servers);
@@ -96,11 +97,16 @@ int Status(Context& context, bool wait) {
         answers.servers.size() > kv::kMostServersOfFullMesh
             ? std::clamp(3 * spent, kBetweenAsks, kLongestPauseOfLarge)
             : std::clamp(spent, kBetweenAsks, kLongestPause);
-    if (!wait || view.Settled() || SteadyNow() >= end ||
+    // In the look that first finds a new cluster open, some servers may have
+    // responded just before they learned that. So a problem must be seen twice.
+    const bool done =
+        view.Settled() && (view.verdict == Verdict::kOk || was_settled);
+    if (!wait || done || SteadyNow() >= end ||
         interrupt->Wait(std::min(pause, end - SteadyNow()))) {
       break;
     }
-    if (progress.Due()) progress.Show("waiting: " + WhyUnsettled(view));
+    if (!view.Settled() && progress.Due())
+      progress.Show("waiting: " + WhyUnsettled(view));
   }
   progress.Clear();
   const std::vector<MoveView> moves = view.moves;

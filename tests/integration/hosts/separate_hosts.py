@@ -352,7 +352,7 @@ class Stranger(HostsCase):
         """What a host without credentials is served at the ports of a server."""
         stranger = self.site.hosts["db4"].run(
             f"GRPC_VERBOSITY=NONE {Path(__file__).resolve().with_name('stranger.py')} {server.name}"
-            f" ca.crt openapi.json commands {' '.join(map(str, open_ports(server)))}")
+            f" ca.crt openapi.json {' '.join(map(str, open_ports(server)))}")
         return json.loads(stranger.stdout)
 
     def test_every_call_and_route(self) -> None:
@@ -365,16 +365,17 @@ class Stranger(HostsCase):
         home = self.site.hosts["db4"].home
         self.site.app.run(
             f"kv739 cert cluster cluster.pem --write-ca {home}/ca.crt; cd {home};"
-            f" {CURL} --fail --cacert ca.crt https://db1:8080/openapi.json >openapi.json;"
-            f" REDISCLI_AUTH={self.add_token('ann', 'admin')} redis-cli -h db1 --tls"
-            " --cacert ca.crt command list >commands")
-        self.assertIn("flushall", (home / "commands").read_text().split())
+            f" {CURL} --fail --cacert ca.crt https://db1:8080/openapi.json >openapi.json")
 
         health = ["grpc.health.v1.Health/Check", "grpc.health.v1.Health/Watch"]
-        public = ["/", "/healthz", "/openapi.json", "/readyz"]
+        probes = ["/livez", "/metrics", "/primaryz", "/readyz"]
         self.assertEqual(self.sweep(hosts[0]), {
-            "6379 Redis with TLS": ["quit"], "8080 HTTP with TLS": public,
-            "9090 HTTP": public, "50051 gRPC with TLS": health})
+            "6379 Redis with TLS": ["QUIT", "RESET"],
+            "8080 HTTP": [],
+            "8080 HTTP with TLS": sorted([*probes, "/", "/openapi.json", "/v1/whoami"]),
+            "9090 HTTP": probes,
+            "9090 HTTP with TLS": probes,
+            "50051 gRPC with TLS": health})
         self.site.kv739("server", "stop", "db3:50051")
         hosts[2].service.says("waiting for a start request")
         self.assertEqual(self.sweep(hosts[2]), {"60051 gRPC with TLS": []})

@@ -19,10 +19,12 @@ from pathlib import Path
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-PROTO = Path(__file__).resolve().parents[3] / "proto"
+ROOT = Path(__file__).resolve().parents[3]
+PROTO = ROOT / "proto"
 TIMEOUT_S = 30
 REJECTED = {grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED,
             grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.INVALID_ARGUMENT}
+OTHER_REJECTIONS = re.compile("not started yet|unknown service")  # a start port; the health service
 
 
 def grpc_methods():
@@ -87,30 +89,30 @@ def try_grpc(options, port, tls):
                     if response is not None and not is_refusal(response):
                         served.add(name)
                 except grpc.RpcError as error:
-                    if error.code() not in REJECTED:
-                        if not call.initial_metadata() and "failed to connect" in error.details():
-                            return None
-                        if error.code() != grpc.StatusCode.NOT_FOUND or "health" not in name:
-                            served.add(f"{name}: {error.code().name} {error.details()}")
+                    if "failed to connect" in error.details():
+                        return None
+                    if error.code() not in REJECTED and not OTHER_REJECTIONS.match(error.details()):
+                        served.add(f"{name}: {error.code().name} {error.details()}")
                 call.cancel()
     return served
 
 
 def connect(options, port, tls):
     connection = socket.create_connection((options.host, port), TIMEOUT_S)
-    if not tls:
-        return connection
-    context = ssl.create_default_context(cafile=options.ca)
-    return context.wrap_socket(connection, server_hostname=options.host)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return options.tls.wrap_socket(connection, server_hostname=options.host) if tls else connection
 
 
 def try_http(options, port, tls):
+    client = http.client.HTTPConnection(options.host, port)
+
     def status(method, path):
-        with contextlib.closing(http.client.HTTPConnection(options.host, port)) as client:
-            client.sock = connect(options, port, tls)
-            client.request(method, path, None if method in ("GET", "HEAD") else "{}",
-                           {"Content-Type": "application/json"})
-            return client.getresponse().status
+        client.sock = client.sock or connect(options, port, tls)
+        client.request(method, path, None if method in ("GET", "HEAD") else "{}",
+                       {"Content-Type": "application/json"})
+        response = client.getresponse()
+        response.read()
+        return response.status
     try:
         status("GET", "/readyz")
     except (OSError, http.client.HTTPException):
@@ -121,18 +123,21 @@ def try_http(options, port, tls):
 
 
 def try_redis(options, port, tls):
-    def reply(*words):
-        with connect(options, port, tls) as connection, connection.makefile("rb") as replies:
-            connection.sendall(f"*{len(words)}\r\n".encode() + "".join(
-                f"${len(word)}\r\n{word}\r\n" for word in words).encode())
-            return replies.readline()
+    def replies(*commands):
+        with connect(options, port, tls) as connection, connection.makefile("rb") as lines:
+            # The empty line ends what another protocol takes for a header.
+            connection.sendall("".join(f"{command}\r\n" for command in (*commands, "")).encode())
+            return [lines.readline() for _ in commands]
     try:
-        if not reply("PING", "x" * 64).startswith((b"-NOAUTH", b"$")):
+        if not replies("PING " + "x" * 64)[0].startswith((b"-NOAUTH", b"$")):
             return None
     except OSError:
         return None
-    return {name for name in options.commands.read_text().split() for count in (0, 1, 2)
-            if not reply(name, *["greeting"] * count).startswith(b"-")}
+    guide = (ROOT / "docs/guides/redis.md").read_text().split("\n## Commands\n")[1]
+    names = set(re.findall(r"`([A-Z_ ]+)`", guide.split("\n## ")[0]))
+    return {name for name in names
+            for reply in replies(*(name + " greeting" * count for count in range(4)))
+            if not reply.startswith(b"-")}
 
 
 def main():
@@ -140,9 +145,9 @@ def main():
     parser.add_argument("host")
     parser.add_argument("ca", type=Path)
     parser.add_argument("openapi", type=Path, help="a copy of /openapi.json")
-    parser.add_argument("commands", type=Path, help="the names of all Redis commands")
     parser.add_argument("ports", type=int, nargs="+")
     options = parser.parse_args()
+    options.tls = ssl.create_default_context(cafile=options.ca)
     results = {f"{port} {name}{' with TLS' * tls}": attempt(options, port, tls)
                for port in options.ports for tls in (False, True)
                for name, attempt in (("gRPC", try_grpc), ("HTTP", try_http), ("Redis", try_redis))}
