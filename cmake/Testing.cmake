@@ -29,10 +29,17 @@ file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[
  "local": [{"clusters": [{"id": "0", "slots": @KV739_TEST_CLUSTERS@}]}]}
 ]])
 
-# Applies that limit to the tests that this directory has added.
+# Applies that limit to the tests that this directory has added. A busy host makes them several
+# times slower, and their time limit only ends a test that hangs, so it is at least 15 minutes.
 function(kv739_limit_clusters)
   get_directory_property(tests TESTS)
   set_tests_properties(${tests} PROPERTIES RESOURCE_GROUPS clusters:1)
+  foreach(test ${tests})
+    get_test_property(${test} TIMEOUT timeout)
+    if(NOT timeout GREATER 900)
+      set_tests_properties(${test} PROPERTIES TIMEOUT 900)
+    endif()
+  endforeach()
 endfunction()
 
 # All that ctest needs, and nothing else: no benchmarks.

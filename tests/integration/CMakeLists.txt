@@ -48,7 +48,6 @@ set_tests_properties(membership_test membership_cli_test leader_spread_test PROP
 set_tests_properties(snapshot_test PROPERTIES COST 100)
 set_tests_properties(sibling_groups_test PROPERTIES RUN_SERIAL ON)  # 1,000 groups need two cores
 set_property(TEST sibling_groups_test APPEND PROPERTY LABELS serial)
-set_tests_properties(many_groups_test growth_test PROPERTIES TIMEOUT 600)
 
 add_executable(classic_api_program clients/classic_api_program.c)
 target_compile_options(classic_api_program PRIVATE -Wall -Wextra -Wpedantic -Werror)

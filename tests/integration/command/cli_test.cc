@@ -103,7 +103,7 @@ class CliTest : public ClusterTest {
     auto version = RunCommand({CommandProgram(), "--version"});
     ASSERT_TRUE(version.ok());
     EXPECT_EQ(version->code, kOk);
-    EXPECT_THAT(version->output, HasSubstr("0.8.0-dev ("));
+    EXPECT_THAT(version->output, HasSubstr("0.8.0 ("));
   }
   void CheckShell() {
     const CommandResult result = Run({"shell"},

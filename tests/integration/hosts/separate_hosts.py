@@ -457,7 +457,7 @@ class Closing(HostsCase):
         self.start_program()
         self.call("round")
         self.restart(hosts, "")
-        self.assertIn("TLS", site.kv739("-c", "db1:50051?tls=off", "--timeout", "1000", "get", "k",
+        self.assertIn("TLS", site.kv739("-c", "db1:50051?tls=off", "--timeout", "3000", "get", "k",
                                         may_fail=True).stdout)
 
     def replace_pem(self, hosts: list[Host]) -> None:

@@ -115,7 +115,7 @@ TEST_F(BadStartTest, VersionAndHelpAreAnswered) {
   auto version = RunCommand({ServerProgram(), "--version"});
   ASSERT_TRUE(version.ok());
   EXPECT_EQ(version->code, 0);
-  EXPECT_THAT(version->output, HasSubstr("0.8.0-dev ("));
+  EXPECT_THAT(version->output, HasSubstr("0.8.0 ("));
   auto help = RunCommand({ServerProgram(), "--help"});
   ASSERT_TRUE(help.ok());
   EXPECT_EQ(help->code, 0);

@@ -157,7 +157,7 @@ class Views(fixture.Case):
 
     def test_a_listing_waits_for_a_free_view(self) -> None:
         views = [self.client.view() for _ in range(64)]
-        failed = self.cluster.kv739("--timeout", "1000", "scan", may_fail=True)
+        failed = self.cluster.kv739("--timeout", "3000", "scan", may_fail=True)
         self.assertRegex(failed.stderr, "--loose")
         export = self.start_export("--timeout", "120000")
         for view in views:

@@ -212,10 +212,10 @@ class StandbyPage(fixture.Case):
                            for step in self.planned)
         self.clients.use(old)
         point = self.type(old, demote).split()[-1]
-        old.run("kv739 get account/1 --timeout 300", 3, "demoted")
+        old.run("kv739 get account/1 --timeout 3000", 3, "demoted")
         old.run("kv739 status", 4, "demoted")
         wait_for("the metric", lambda: old.metric("kv739_standby_switching") == 1)
-        new.run(promote.command.replace("815", "99999 --timeout 1000"), 1, "not 99999")
+        new.run(promote.command.replace("815", "99999 --timeout 3000"), 1, "not 99999")
         promote.command = promote.command.replace("815", point)
         self.type(new, promote)
         self.clients.check(new, self.clients.acknowledged.copy())
@@ -269,7 +269,7 @@ class StandbyPage(fixture.Case):
 
     def try_wrong_commands(self) -> None:
         east, west = self.east, self.west
-        west.run("kv739 get account/1 --timeout 300", 3, "standby")
+        west.run("kv739 get account/1 --timeout 3000", 3, "standby")
         west.run("kv739 restore --abandon", 1, "standby")
         west.run("kv739 standby demote", 1, "standby")
         west.run(f"kv739 standby promote {WEST} $OPTIONS", 1, "seems to run")

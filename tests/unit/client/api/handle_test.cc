@@ -485,7 +485,7 @@ TEST(ErrorsTest, EveryCodeHasATextAndItsProperties) {
   EXPECT_EQ(kv739_maybe_applied(KV739_OK), 1);
   EXPECT_EQ(kv739_is_retryable(KV739_E_UNAVAILABLE), 1);
   EXPECT_EQ(kv739_is_retryable(KV739_E_INVALID), 0);
-  EXPECT_THAT(kv739_version(), HasSubstr("0.8.0-dev ("));
+  EXPECT_THAT(kv739_version(), HasSubstr("0.8.0 ("));
 }
 
 TEST_F(HandleTest, ACallIsWaitedForInSteps) {

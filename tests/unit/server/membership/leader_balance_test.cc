@@ -136,7 +136,7 @@ TEST(LeaderBalance, OneMoreThanOthersIsNoReason) {
 TEST(LeaderBalance, TheGroupsOfAllLoopsCount) {
   for (const size_t loops : {2, 4, 8}) {
     for (const int groups : {5, 10, 23}) {
-      SCOPED_TRACE(testing::Message() << loops << " loops, " << groups);
+      SCOPED_TRACE(::testing::Message() << loops << " loops, " << groups);
       World world(5, 1, loops);
       world.AddForAll(groups, NodeId(1));
       world.Run(3000);
