@@ -7,7 +7,7 @@ if(KV739_STATIC_RUNTIME)
 endif()
 
 # A sanitizer's runtime is part of the program, and must replace functions of the C library.
-if(NOT KV739_SANITIZE)
+if(NOT KV739_SANITIZE AND NOT KV739_CLIENT_ONLY)
   set(hidden "$<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:LINKER:--version-script=${CMAKE_CURRENT_LIST_DIR}/program.map>")
   add_link_options(${hidden})
 endif()
