@@ -6,7 +6,6 @@ that a port speaks, what was not rejected.
 """
 
 import argparse
-import contextlib
 import http.client
 import json
 import re
