@@ -716,6 +716,33 @@ TEST_F(DataModelHostTest, ALeaseOutlastsAMoveAndADowntime) {
   EXPECT_NEAR(Get(lasting).ttl_ms, 3'600'000, 30'000);
 }
 
+TEST_F(DataModelHostTest, AMovedSlotDoesNotGetTheDowntimeOfTwoGroups) {
+  constexpr kv::Millis kHour = 3'600'000;
+  Start();
+  const std::string key = KeyIn(0);
+  ASSERT_TRUE(Put(key, "v", 10 * kHour).ok());
+  ASSERT_TRUE(Put(KeyIn(1), "v", 10 * kHour).ok());
+  cluster_->Tick(50);
+  for (int n = 0; n < 5; ++n) cluster_->Crash(n);
+  cluster_->clock().SetWall(cluster_->clock().WallMillis() + kHour);
+  // The destination learns of its downtime only when the move could have ended.
+  std::string of_destination = {1, 0};  // format and type
+  kv::AppendFixed64(&of_destination, 1);
+  cluster_->SetArrivalHook([&of_destination](const NodeMessage& message) {
+    return message.kind != NodeMessage::Kind::kDate ||
+           !message.payload.starts_with(of_destination);
+  });
+  for (int n = 0; n < 5; ++n) cluster_->Restart(n);
+  cluster_->ElectLeader(Group(1));
+  cluster_->ElectLeader(Group(0));
+  Move(key, 1);
+  cluster_->Tick(50);
+  LoseNothing();
+  AwaitMoves();
+  EXPECT_NEAR(Get(KeyIn(1)).ttl_ms, 9 * kHour, 30'000);
+  EXPECT_NEAR(Get(key).ttl_ms, 9 * kHour, 30'000);
+}
+
 TEST_F(DataModelHostTest, WatchedKeysExpireAheadOfABacklog) {
   constexpr size_t kCacheKeys = 8000, kLocks = 20;
   cluster_ = std::make_unique<testing::HostCluster>(1);

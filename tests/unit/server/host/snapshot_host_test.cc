@@ -1118,44 +1118,65 @@ TEST_F(InstallTest, ALogWithoutAStateIsALoss) {
 
 // ---- disk space ----
 
-TEST(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
-  uint64_t free = 5'000;
-  kv::SpaceLedger disk([&free] { return std::optional(free); }, 10'000);
-  HostCluster cluster(5, SmallLogs());
-  PutMany(cluster, 0, 100, 1000);
-  const int node = (cluster.ElectLeader(kGroup) + 1) % 5;
-  cluster.Tick(10);
-  cluster.engine(node)->Flush().IgnoreError();
-  const raft::Index acknowledged = StatsOf(cluster, node).core.last_index;
-  cluster.Crash(node);
-  for (int i = 0; i < 10; ++i) {
-    PutMany(cluster, 100 + i * 10, 10, 300);
-    cluster.Tick(10);
+// A follower returns on a full disk, and needs a snapshot.
+class SnapshotSpaceTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    PutMany(cluster_, 0, 100, 1000);
+    node_ = (cluster_.ElectLeader(kGroup) + 1) % 5;
+    cluster_.Tick(10);
+    cluster_.engine(node_)->Flush().IgnoreError();
+    acknowledged_ = StatsOf(cluster_, node_).core.last_index;
+    cluster_.Crash(node_);
+    for (int i = 0; i < 10; ++i) {
+      PutMany(cluster_, 100 + i * 10, 10, 300);
+      cluster_.Tick(10);
+    }
+    cluster_.WatchDisk(node_, &disk_);
+    cluster_.Restart(node_);
   }
-  cluster.WatchDisk(node, &disk);
-  cluster.Restart(node);
+
+  uint64_t free_ = 5'000;
+  kv::SpaceLedger disk_{[this] { return std::optional(free_); }, 10'000};
+  HostCluster cluster_{5, SmallLogs()};
+  int node_ = 0;
+  raft::Index acknowledged_;
+};
+
+TEST_F(SnapshotSpaceTest, AFollowerFetchesItsSnapshotAsSoonAsItsDiskHasRoom) {
+  // After so many failures, the pause has reached kLongestPauseNanos.
+  for (int i = 0; StatsOf(cluster_, node_).received.failures < 7; ++i) {
+    ASSERT_LT(i, 2000);
+    cluster_.Tick();
+  }
+  free_ = 1'000'000;
+  cluster_.Tick(150);
+  EXPECT_EQ(StatsOf(cluster_, node_).received.done, 1u);
+}
+
+TEST_F(SnapshotSpaceTest, AnOldCopyIsDeletedOnlyIfItsSnapshotThenFits) {
   const int patience = 2 * kOldCopyPatienceNanos / 20'000'000;
-  cluster.Tick(patience);
-  EXPECT_NE(StatsOf(cluster, node).fault.find("not enough disk space"),
+  cluster_.Tick(patience);
+  EXPECT_NE(StatsOf(cluster_, node_).fault.find("not enough disk space"),
             std::string::npos);
-  EXPECT_EQ(StatsOf(cluster, node).received.bytes, 0u);
-  EXPECT_TRUE(cluster.lost_logs(node).empty());
+  EXPECT_EQ(StatsOf(cluster_, node_).received.bytes, 0u);
+  EXPECT_TRUE(cluster_.lost_logs(node_).empty());
 
   // The wait does not restart although the snapshot never fits for all of it.
-  for (int i = 0; i < 2 * patience && cluster.lost_logs(node).empty(); ++i) {
-    free = i / (patience * 3 / 8) % 2 == 0 ? 100'000 : 5'000;
-    cluster.Tick();
+  for (int i = 0; i < 2 * patience && cluster_.lost_logs(node_).empty(); ++i) {
+    free_ = i / (patience * 3 / 8) % 2 == 0 ? 100'000 : 5'000;
+    cluster_.Tick();
   }
-  ASSERT_EQ(cluster.lost_logs(node).size(), 1u);
-  EXPECT_GE(cluster.lost_logs(node).at(kGroup).end.index, acknowledged);
-  cluster.Tick(10);
-  EXPECT_NE(StatsOf(cluster, node).fault, "");
+  ASSERT_EQ(cluster_.lost_logs(node_).size(), 1u);
+  EXPECT_GE(cluster_.lost_logs(node_).at(kGroup).end.index, acknowledged_);
+  cluster_.Tick(10);
+  EXPECT_NE(StatsOf(cluster_, node_).fault, "");
 
-  free = 200'000;  // with that of the old copy
-  cluster.Tick(patience);
-  EXPECT_EQ(StatsOf(cluster, node).fault, "");
-  EXPECT_EQ(cluster.Hash(node, kGroup).hash,
-            cluster.Hash(cluster.ElectLeader(kGroup), kGroup).hash);
+  free_ = 200'000;  // with that of the old copy
+  cluster_.Tick(patience);
+  EXPECT_EQ(StatsOf(cluster_, node_).fault, "");
+  EXPECT_EQ(cluster_.Hash(node_, kGroup).hash,
+            cluster_.Hash(cluster_.ElectLeader(kGroup), kGroup).hash);
 }
 
 }  // namespace

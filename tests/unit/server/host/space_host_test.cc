@@ -169,6 +169,34 @@ TEST_F(SpaceHostTest, IdleSessionsGiveUpTheirAnswersOnlyIfThatHelps) {
   EXPECT_EQ(DoIn(idle, first).code, kv::Code::kSessionUnknown);
 }
 
+// Otherwise they are all proposed at once when the disks have room again.
+TEST_F(SpaceHostTest, LargeWritesThatWaitForSpaceTakeUpTheWindow) {
+  SetFree(0);
+  const int leader = cluster_->ElectLeader(Group(0));
+  const auto last_index = [&] {
+    return cluster_->Stats(leader).replicas.at(0).core.last_index;
+  };
+  std::vector<Operation> writes;
+  for (int n = 0; n < 16; ++n) {
+    kv::Request write =
+        Steps({Write(Action::kPut, KeyIn(0, absl::StrCat(n, "/")),
+                     std::string(kv::kMaxValueBytes, 'v'))});
+    write.extension = kv::Extend({.only_removes = true});
+    writes.push_back({std::move(write), ++tag_});
+    writes.back().sink = cluster_->answers();
+  }
+  const raft::Index before = last_index();
+  cluster_->host(leader)->Submit(std::move(writes));
+  cluster_->Tick(5);
+  ASSERT_EQ(last_index(), before);
+
+  free_.fill(kAmple);
+  for (int n = 1; n < 5; ++n) cluster_->StallLog((leader + n) % 5, true);
+  for (int n = 0; n < 100 && last_index() == before; ++n) cluster_->Tick();
+  EXPECT_GT(last_index(), before);
+  EXPECT_LE(last_index(), before + 8);
+}
+
 TEST_F(SpaceHostTest, ABlindDeleteStoresNoAnswer) {
   kv::Step deletion{Action::kDelete, Store(1, kv::kMaxValueBytes)[0].key};
   deletion.options.Set(kv::Option::kBlind);
