@@ -288,7 +288,8 @@ void Replica::HandOverTo(absl::FunctionRef<bool(raft::NodeId)> suits) {
 void Replica::WatchLink(ServerHealth* health, const Turn& turn) {
   // It has stepped down without a successor. Its queued messages would keep the
   // followers from electing one.
-  if (!core_->IsLeader() && context_.ready_in == core_->term()) {
+  if (!core_->IsLeader() && context_.ready_in == core_->term() &&
+      !KV739_PLANTED(I5_deposed_leader_keeps_its_backlog)) {
     return health->DropBacklogs(machine_->configuration().voters);
   }
   const WriteBacklog& backlog = writes_.backlog();

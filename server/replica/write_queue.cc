@@ -129,7 +129,11 @@ void WriteQueue::Request(Operation&& write) {
 }
 
 void WriteQueue::ReleaseBacklog(bool all, Turn& turn) {
-  backlog_.Release(all, starved_bytes_, turn,
+  const uint64_t outdated = starved_bytes_;
+  const uint64_t& starved = KV739_PLANTED(V1_waiting_writes_pass_the_window)
+                                ? outdated
+                                : starved_bytes_;
+  backlog_.Release(all, starved, turn,
                    [this](Operation&& write) { Enqueue(std::move(write)); });
 }
 

@@ -21,18 +21,19 @@ set(workload_sources machine/sim_buffered_store.cc machine/sim_frames.cc checks/
   checks/world_budgets.cc workloads/world_locks.cc workloads/world_range_deletes.cc workloads/world_redis.cc workloads/world_workload.cc
   machine/sim_redis_listener.cc workloads/world_queues.cc faults/sim_net_faults.cc faults/world_health.cc machine/sim_space.cc
   faults/world_tight_disks.cc machine/sim_script_pool.cc faults/world_sickness.cc faults/world_group_sizes.cc
-  workloads/world_views.cc workloads/world_limits.cc)
+  workloads/world_views.cc workloads/world_limits.cc faults/world_strains.cc)
 add_library(kv739_world STATIC ${backup_sources} ${range_sources} ${workload_sources}
   checks/sim_checks.cc machine/sim_clients.cc faults/sim_damage.cc faults/sim_damaged_store.cc faults/sim_disk_copy.cc
   checks/sim_keys.cc machine/sim_log.cc checks/sim_log_follower.cc checks/sim_model.cc machine/sim_net.cc machine/sim_process.cc
   machine/sim_server.cc checks/sim_shadow.cc checks/sim_slots.cc machine/sim_start.cc machine/sim_store.cc machine/sim_streams.cc checks/sim_watch_trace.cc checks/sim_witnesses.cc
   machine/sim_server_start.cc world.cc workloads/world_applications.cc
   faults/world_elections.cc checks/world_endings.cc faults/world_faults.cc faults/world_growth.cc workloads/world_heavy_writer.cc
-  faults/world_losses.cc faults/world_lost_servers.cc faults/world_moves.cc world_profile.cc world_queue.cc
+  faults/world_losses.cc faults/world_lost_servers.cc faults/world_moves.cc world_queue.cc
   faults/world_put_back.cc faults/world_removals.cc workloads/world_requests.cc faults/world_small_disks.cc faults/world_strikes.cc workloads/world_watcher.cc
-  faults/world_zones.cc)
+  faults/world_zones.cc world_kinds.cc world_meetings.cc world_profile.cc)
 kv739_warnings(kv739_world)
-kv739_unity(kv739_world MERGE ALL SECOND ${backup_sources} ${range_sources} ${workload_sources})
+kv739_unity(kv739_world MERGE ALL SECOND ${backup_sources} ${range_sources} ${workload_sources}
+  APART world_kinds.cc)
 kv739_no_exceptions(kv739_world)
 target_link_libraries(kv739_world PUBLIC kv739_server kv739_client_full kv739_backup kv739_redis
   kv739_memory_engine kv739_raft_describe kv739_wal_test_support kv739_test_history

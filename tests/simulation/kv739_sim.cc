@@ -45,6 +45,8 @@ namespace {
 using kv739::world::Fault;
 using kv739::world::FaultName;
 using kv739::world::kFaults;
+using kv739::world::Kinds;
+using kv739::world::Meetings;
 using kv739::world::Options;
 using kv739::world::Result;
 
@@ -134,12 +136,15 @@ constexpr RareEvent kRareEvents[] = {
     {"updates that took a turn", &Result::turns},
 };
 
-// For each probe and rare event: whether the seed with this result has reached
-// it. Resets the probes.
+// For each probe, rare event and pair of faults: whether the seed with this
+// result has reached it. Resets the probes.
 std::map<std::string, bool> TakeReached(const Result& result) {
   std::map<std::string, bool> reached;
   for (const RareEvent& event : kRareEvents) {
     reached[event.name] = result.*event.count > 0;
+  }
+  for (size_t pair = 0; pair < result.pairs.size(); ++pair) {
+    reached[Meetings::NameOfPair(pair)] = result.pairs[pair];
   }
 #ifdef KV739_PLANTED_BUGS
   for (auto* probe = kv739::Probe::first; probe != nullptr;
@@ -179,12 +184,20 @@ struct Tally {
 bool ReportProbes(const Arguments& arguments, const Tally* tallies) {
   std::string lines;
   std::vector<std::string> missed;
+  std::vector<std::string> met;
   for (size_t n = 0; const auto& [name, unused] : TakeReached({})) {
     uint64_t seeds = 0;
     for (int i = 0; i < arguments.jobs; ++i) seeds += tallies[i].reached.at(n);
     ++n;
     absl::StrAppend(&lines, seeds, " ", name, "\n");
-    if (seeds == 0) missed.push_back(name);
+    if (seeds == 0) {
+      missed.push_back(name);
+    } else if (name.contains(" met ")) {
+      met.push_back(absl::StrCat(name, ": ", seeds));
+    }
+  }
+  if (!met.empty()) {
+    printf("kv739-sim: seeds in which %s\n", absl::StrJoin(met, ", ").c_str());
   }
   if (!missed.empty()) {
     printf("kv739-sim: not reached: %s\n", absl::StrJoin(missed, ", ").c_str());
@@ -230,8 +243,8 @@ uint64_t Number(const std::string& text) {
   return number;
 }
 
-std::bitset<kFaults> FaultsOf(const std::string& names) {
-  std::bitset<kFaults> faults;
+Kinds FaultsOf(const std::string& names) {
+  Kinds faults;
   for (absl::string_view name : absl::StrSplit(names, ',')) {
     bool known = name == "all";
     for (size_t i = 0; i < kFaults; ++i) {
@@ -311,7 +324,7 @@ Arguments Parse(int argc, char** argv) {
 std::string Again(const Options& options) {
   std::string text = absl::StrCat("kv739-sim --seed ", options.seed,
                                   " --seconds ", options.seconds);
-  auto add = [&text](absl::string_view name, const std::bitset<kFaults>& of) {
+  auto add = [&text](absl::string_view name, const Kinds& of) {
     if (of.none()) return;
     std::string names;
     for (size_t i = 0; i < kFaults; ++i) {

@@ -9,5 +9,6 @@ trap 'rm -f "$counts"' EXIT
 grep -x '3 kv_frame_shares_a_large_result' "$counts"
 grep -x '3 large values read' "$counts"
 grep -x '0 zones lost' "$counts"
+grep -x '0 overload met a crash' "$counts"
 diff <(grep -rhoP --include='*.cc' 'KV739_PROBE\(\K\w+' raft kv server client | sort -u) \
   <(grep -oP '^\d+ \K\w+_\w+$' "$counts" | sort)

@@ -4,7 +4,7 @@
 set -euo pipefail
 readonly SIM=$1
 trace() { "$SIM" --seed "$1" --seconds 16 --trace | grep -v '^kv739-sim:'; }
-for seed in 3 41 59 78; do
+for seed in 1 2 3 4; do
   one=$(trace "$seed" | sha256sum)
   two=$(trace "$seed" | sha256sum)
   [[ $one == "$two" ]] || { echo "seed $seed: two traces" >&2; exit 1; }

@@ -13,6 +13,7 @@
 #include "tests/simulation/faults/world_faults.h"
 #include "tests/simulation/faults/world_losses.h"
 #include "tests/simulation/faults/world_put_back.h"
+#include "tests/simulation/faults/world_strains.h"
 #include "tests/simulation/faults/world_tight_disks.h"
 #include "tests/simulation/machine/sim_clients.h"
 #include "tests/simulation/machine/sim_net.h"
@@ -93,13 +94,14 @@ World::World(const Options& options, Profile profile)
     : options_(options),
       profile_(std::move(profile)),
       journal_(&queue_, options.trace),
-      random_(options.seed),
+      random_(SeedOf("world")),
       checks_([this](raft::NodeId id, raft::GroupId group) -> const ShadowLog* {
         const SimServer* server = FindServer(id);
         return server == nullptr ? nullptr : server->DurableLog(group);
       }),
       slots_({[this](std::string what) { checks_.Fail(std::move(what)); },
               [this](raft::GroupId group, MoveStep step, uint64_t move) {
+                meetings_.Note(Meetings::Event::kMove);
                 faults_->OnStep(group, step, move);
               }}) {
   kv::StateMachine::checks_most_bytes = true;
@@ -128,33 +130,43 @@ World::World(const Options& options, Profile profile)
   for (int i = 0; i < profile_.clients; ++i) {
     clients_.push_back(std::make_unique<SimClient>(this, i));
   }
-  faults_ = std::make_unique<FaultMaker>(this, random_.Next());
-  if (profile_.has(Fault::kApplications)) {
-    applications_ = std::make_unique<Applications>(this, random_.Next());
+  faults_ = std::make_unique<FaultMaker>(this);
+  AddWorkloads();
+}
+
+void World::AddWorkloads() {
+  using enum Fault;
+  if (profile_.has(kApplications)) {
+    applications_ =
+        std::make_unique<Applications>(this, SeedOf("applications"));
   }
-  if (profile_.has(Fault::kBackups)) {
-    backups_ = std::make_unique<Backups>(this, random_.Next());
+  if (profile_.has(kBackups)) {
+    backups_ = std::make_unique<Backups>(this, SeedOf("backups"));
   }
-  if (profile_.has(Fault::kRanges)) {
-    ranges_ = std::make_unique<Ranges>(this, random_.Next());
+  if (profile_.has(kRanges)) {
+    ranges_ = std::make_unique<Ranges>(this, SeedOf("ranges"));
   }
   for (const auto& [kind, make] :
-       {std::pair(Fault::kLargeValues, &NewLargeValues),
-        std::pair(Fault::kRedis, &NewRedisClients),
-        std::pair(Fault::kLocks, &NewLockUsers),
-        std::pair(Fault::kRangeDeletes, &NewRangeDeletes),
-        std::pair(Fault::kLargeValues, &NewPressure),
-        std::pair(Fault::kQueues, &NewQueueUsers),
-        std::pair(Fault::kColdKeys, &NewColdKeys),
-        std::pair(Fault::kTightDisks, &NewTightDisks),
-        std::pair(Fault::kCatchUp, &NewCatchUp),
-        std::pair(Fault::kOverload, &NewOverload),
-        std::pair(Fault::kOutages, &NewOutages),
-        std::pair(Fault::kAddresses, &NewAddressChanges),
-        std::pair(Fault::kViews, &NewViewReaders),
-        std::pair(Fault::kBatches, &NewBatchUsers),
-        std::pair(Fault::kLimits, &NewRateLimits)}) {
-    if (profile_.has(kind)) workloads_.push_back(make(this, random_.Next()));
+       {std::pair(kLargeValues, &NewLargeValues),
+        {kRedis, &NewRedisClients},
+        {kLocks, &NewLockUsers},
+        {kRangeDeletes, &NewRangeDeletes},
+        {kQueues, &NewQueueUsers},
+        {kColdKeys,
+         profile_.is_timed(kColdKeys) ? &NewColdKeys : &NewColdCaches},
+        {kTightDisks, &NewTightDisks},
+        {kCatchUp, profile_.is_timed(kCatchUp) ? &NewCatchUp : &NewAbsences},
+        {kOverload, profile_.is_timed(kOverload) ? &NewOverload : &NewFloods},
+        {kOutages, &NewOutages},
+        {kAddresses, &NewAddressChanges},
+        {kViews, &NewViewReaders},
+        {kBatches, &NewBatchUsers},
+        {kLimits, &NewRateLimits}}) {
+    if (!profile_.has(kind)) continue;
+    workloads_.push_back(make(this, SeedOf(FaultName(kind))));
+  }
+  if (profile_.has(kLargeValues)) {
+    workloads_.push_back(NewPressure(this, SeedOf("pressure")));
   }
 }
 
@@ -691,6 +703,7 @@ void World::Finish() {
   result_.digest = journal_.digest();
   result_.nanos = now();
   result_.events = queue_.events();
+  result_.pairs = meetings_.pairs();
   result_.leaders = checks_.leaders();
   result_.hashes = checks_.hashes();
   result_.moves_taken = slots_.taken();
@@ -721,6 +734,7 @@ void AddLaterWorld(const Result& later, absl::string_view what,
                    Result* result) {
   result->digest ^= later.digest;
   result->events += later.events;
+  result->pairs |= later.pairs;
   for (const auto count :
        {&Result::program_crashes, &Result::steps, &Result::chains_entered,
         &Result::rebuilds, &Result::mismatches, &Result::promotions}) {

@@ -27,9 +27,10 @@
 #include "tests/simulation/checks/sim_checks.h"
 #include "tests/simulation/checks/sim_slots.h"
 #include "tests/simulation/checks/world_budgets.h"
+#include "tests/simulation/world_meetings.h"
 #include "tests/simulation/world_profile.h"
 #include "tests/simulation/world_queue.h"
-#include "tests/support/raft/sim_random.h"
+#include "tests/simulation/world_random.h"
 
 namespace kv739::world {
 
@@ -51,6 +52,7 @@ struct Result {
   uint64_t digest = 0;
   uint64_t nanos = 0;  // simulated
   uint64_t events = 0;
+  Meetings::Pairs pairs;
   // What has happened, to see that a run is not empty.
   uint64_t done = 0;     // operations
   uint64_t unknown = 0;  // writes
@@ -178,6 +180,10 @@ class World {
   const Profile& profile() const { return profile_; }
   void EnlargeDisk(int server) { profile_.small_disks.erase(server); }
   sim::SimRandom& random() { return random_; }
+  uint64_t SeedOf(absl::string_view component) const {
+    return DeriveSeed(options_.seed, component);
+  }
+  Meetings& meetings() { return meetings_; }
   SimNet& net() { return *net_; }
   Health& health();
   SnapshotStreams& streams() { return *streams_; }
@@ -221,6 +227,7 @@ class World {
  private:
   friend class Disaster;  // has a course of its own
 
+  void AddWorkloads();
   void Step();
   // False when it has not become true in that time.
   template <typename F>
@@ -249,6 +256,7 @@ class World {
   Profile profile_;
   EventQueue queue_;
   Journal journal_;
+  Meetings meetings_{&queue_};
   sim::SimRandom random_;
   Checks checks_;
   Budgets budgets_{&checks_};

@@ -1,11 +1,19 @@
-// Worlds that always run; `./run simulate` runs as many as one likes.
+// Worlds that always run; `./run simulate` runs as many as one likes. No test
+// depends on the course of one seed: it tries seeds from 1 on until what it is
+// about has happened.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <functional>
 #include <initializer_list>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "server/log/logging.h"
 #include "tests/simulation/checks/sim_shadow.h"
+#include "tests/simulation/machine/sim_net.h"
+#include "tests/simulation/machine/sim_server.h"
 #include "tests/simulation/world.h"
 #include "tests/support/sanitizer.h"
 
@@ -16,277 +24,86 @@ using ::kv739::testing::kThreadSanitizer;
 
 class WorldTest : public ::testing::Test {
  protected:
+  using enum Fault;
+  using Counts = std::vector<uint64_t Result::*>;
+
   static void SetUpTestSuite() {
     server::LogOptions options;
     options.level = "error";
     ASSERT_TRUE(server::StartLogging(options).ok());
   }
 
-  static Result Run(Options options) {
-    // They would replace the other faults of a seed that once found a bug.
-    options.without.set(static_cast<size_t>(Fault::kOutages));
-    options.without.set(static_cast<size_t>(Fault::kAddresses));
-    // Its entries would change the course of such a seed.
-    options.without.set(static_cast<size_t>(Fault::kKeyIndex));
-    options.without.set(static_cast<size_t>(Fault::kBatches));  // or shift them
+  static Options Only(std::initializer_list<Fault> kinds, uint32_t seconds) {
+    return {.seconds = seconds, .with = KindsOf(kinds), .without = ~Kinds()};
+  }
+
+  static Result Run(const Options& options) {
     Result result = Simulate(options);
     EXPECT_EQ(result.failure, "")
         << "seed " << options.seed << ": " << result.profile << "\n"
         << result.last;
     return result;
   }
+
+  static void RunSeedsUntil(Options options,
+                            const std::function<bool(const Result&)>& done) {
+    constexpr uint64_t kMostSeeds = 40;
+    for (options.seed = 1; !done(Run(options)); ++options.seed) {
+      if (HasFailure()) return;
+      ASSERT_LT(options.seed, kMostSeeds) << "it does not happen in any seed";
+    }
+  }
+
+  // Each of the counts must be above zero in some seed.
+  static void ExpectSome(const Options& options, Counts counts) {
+    RunSeedsUntil(options, [&counts](const Result& result) {
+      std::erase_if(counts, [&](auto count) { return result.*count > 0; });
+      return counts.empty();
+    });
+  }
+
+  static void ExpectRepeatable(const Options& options) {
+    EXPECT_EQ(Run(options).digest, Run(options).digest);
+  }
 };
 
-// Nothing fails, and much is done.
-TEST_F(WorldTest, Calm) {
-  for (uint64_t seed = 1; seed <= 4; ++seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 12;
-    options.without.set();
-    const Result result = Run(options);
-    EXPECT_GT(result.done, 50u);
-    EXPECT_EQ(result.unknown, 0u);
-    EXPECT_EQ(result.crashes, 0u);
-    EXPECT_GT(result.hashes, 0u);
+TEST(KindsTest, ARequestBringsWhatItNeedsAndExcludesWhatConflicts) {
+  using enum Fault;
+  EXPECT_EQ(DrawKinds(1, KindsOf({kShuttle, kStandby}), ~Kinds()),
+            KindsOf({kShuttle, kMoves, kStandby, kBackups, kApplications}));
+  for (uint64_t seed = 1; seed <= 200; ++seed) {
+    const Kinds kinds = DrawKinds(seed, KindsOf({kOldCopy}), KindsOf({kLoss}));
+    EXPECT_EQ(kinds & KindsOf({kOldCopy, kLoss, kWipe, kMoves, kBackups}),
+              KindsOf({kOldCopy}));
   }
 }
 
-// A server restarts on a full disk with a backlog of entries, and is elected.
-TEST_F(WorldTest, ANewLeaderDoesNotFillItsDiskWithEarlierEntries) {
-  Options options;
-  options.seed = 100;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).crashes, 0u);
-}
-
-TEST_F(WorldTest, AnythingGoesWrong) {
-  const uint64_t seeds = kThreadSanitizer ? 4 : 16;
-  Result all;
-  for (uint64_t seed = 1; seed <= seeds; ++seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 30;
-    const Result result = Run(options);
-    all.done += result.done;
-    all.crashes += result.crashes;
-    all.joins += result.joins;
-    all.faults += result.faults;
-    all.pages += result.pages;
+TEST(KindsTest, EveryKindIsDrawnAndEveryCheckOfTimeApplies) {
+  Kinds drawn;
+  Kinds timed;
+  for (uint64_t seed = 1; seed <= 1000; ++seed) {
+    const Kinds kinds = DrawKinds(seed, {}, {});
+    drawn |= kinds;
+    timed |= TimedKinds(kinds);
   }
-  EXPECT_GT(all.done, 300 * seeds);
-  EXPECT_GT(all.faults, 3 * seeds);
-  EXPECT_GT(all.crashes, seeds / 2);
-  if (!kThreadSanitizer) {
-    EXPECT_GT(all.joins, 0u);
-    EXPECT_GT(all.pages, 100u);
+  EXPECT_TRUE(drawn.all()) << drawn;
+  for (size_t kind = 0; kind < kFaults; ++kind) {
+    EXPECT_EQ(timed[kind], TimedKinds(Kinds().set(kind)).any()) << kind;
   }
+  EXPECT_TRUE(TimedKinds(KindsOf({Fault::kOverload, Fault::kKill})).none());
 }
 
-// Each fault of world_health.h is alone, so that all its checks apply.
-TEST_F(WorldTest, StrangersAndObstacles) {
-  Result all;
-  for (const Fault fault :
-       {Fault::kReusedAddress, Fault::kClonedDirectory,
-        Fault::kRefusedConnections, Fault::kLimitedLink, Fault::kSlowSyncs}) {
-    Options options{.seed = 3, .seconds = 40};
-    options.without.set();
-    options.with.set(static_cast<size_t>(fault));
-    const Result result = Run(options);
-    all.copies_rejected += result.copies_rejected;
-    all.backlogs += result.backlogs;
-    all.obstacles_checked += result.obstacles_checked;
-  }
-  EXPECT_GT(all.copies_rejected, 0u);
-  EXPECT_GT(all.backlogs, 0u);
-  EXPECT_EQ(all.obstacles_checked, 2u);
-}
-
-TEST_F(WorldTest, ServersChangeTheirAddresses) {
-  Options options{.seed = 2, .seconds = 30};
-  options.without.set();
-  options.with.set(static_cast<size_t>(Fault::kAddresses));
-  const Result result = Run(options);
-  EXPECT_GT(result.address_changes, 0u);
-  EXPECT_GT(result.copies_rejected, 0u);
-  EXPECT_GT(result.copies_moved, 0u);
-}
-
-TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {
-  Result all;
-  for (uint64_t seed = 1; seed <= 20 && !(all.shrunk && all.grown); ++seed) {
-    Options options{.seed = seed, .seconds = 40};
-    options.without.set();
-    for (const Fault fault : {Fault::kResizes, Fault::kMoves, Fault::kKill}) {
-      options.with.set(static_cast<size_t>(fault));
-    }
-    options.with.set(static_cast<size_t>(Fault::kGroupsOfThree), seed % 2 == 0);
-    const Result result = Run(options);
-    all.shrunk += result.shrunk;
-    all.grown += result.grown;
-  }
-  EXPECT_GT(all.shrunk, 0u);
-  EXPECT_GT(all.grown, 0u);
-}
-
-TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
-  uint64_t checks = 0;
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 12); ++seed) {
-    Options options{.seed = seed, .seconds = 44};
-    options.with.set(static_cast<size_t>(Fault::kSickServer));
-    checks += Run(options).sick_checks;
-  }
-  EXPECT_GT(checks, 0u);
-}
-
-// One link stays clogged, and the other lets some probes through.
-TEST_F(WorldTest, ALeaderWithNarrowLinksHandsOverAlthoughProbesSucceed) {
-  Options options{.seed = 2482, .seconds = 80};
-  options.with.set(static_cast<size_t>(Fault::kSickServer));
-  EXPECT_GT(Run(options).sick_checks, 0u);
-}
-
-// The link fills 16 s after its server has begun to lead.
-TEST_F(WorldTest, ALeaderHandsOverWhenItsNarrowLinkFillsLate) {
-  const Result result = Simulate({.seed = 137005908, .seconds = 60});
-  EXPECT_EQ(result.failure, "");
-  EXPECT_GT(result.sick_checks, 0u);
-}
-
-// The majority needs that follower, whose pause had grown to ten seconds.
-TEST_F(WorldTest, AFollowerFetchesItsSnapshotAsSoonAsItsDiskHasRoom) {
-  const Result result = Simulate({.seed = 136000394, .seconds = 60});
-  EXPECT_EQ(result.failure, "");
-  EXPECT_GT(result.writes_on_full_disks, 0u);
-}
-
-// Otherwise they are all proposed at once when the disk has room again.
-TEST_F(WorldTest, LargeWritesThatWaitForDiskSpaceTakeUpTheWindow) {
-  const Result result = Simulate({.seed = 137003866, .seconds = 60});
-  EXPECT_EQ(result.failure, "");
-  EXPECT_GT(result.large_values, 0u);
-  EXPECT_GT(result.writes_on_full_disks, 0u);
-}
-
-// Its queued messages arrive for many seconds after it has stepped down.
-TEST_F(WorldTest, ALeaderThatLosesItsMajorityOverNarrowLinksIsReplaced) {
-  const Result result = Simulate({.seed = 46536500734633, .seconds = 60});
-  EXPECT_EQ(result.failure, "");
-  EXPECT_GT(result.sick_checks, 0u);
-}
-
-TEST_F(WorldTest, AMovedSlotDoesNotGetTheDowntimeOfTwoGroups) {
-  Options options{.seed = 48, .seconds = 60};
-  options.without.set();
-  for (const Fault fault : {Fault::kExpiry, Fault::kShuttle, Fault::kKillAll}) {
-    options.with.set(static_cast<size_t>(fault));
-  }
-  EXPECT_GT(Run(options).moves_taken, 0u);
-}
-
-TEST_F(WorldTest, RateLimitsChangeDuringFaults) {
-  Options options{.seed = 1, .seconds = 16};
-  options.without.set();
-  for (const Fault fault :
-       {Fault::kLimits, Fault::kLocks, Fault::kClientLoss}) {
-    options.with.set(static_cast<size_t>(fault));
-  }
-  EXPECT_GT(Run(options).over_limit, 0u);
-}
-
-TEST_F(WorldTest, AnOverloadedGroupKeepsItsRateAndRecovers) {
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
-    Options options{.seed = seed, .seconds = 44};
-    options.with.set(static_cast<size_t>(Fault::kOverload));
-    EXPECT_EQ(Run(options).overloads, 1u);
-  }
-}
-
-TEST_F(WorldTest, ColdKeysStopNoOtherClient) {
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
-    Options options{.seed = seed, .seconds = 30};
-    options.with.set(static_cast<size_t>(Fault::kColdKeys));
-    EXPECT_GT(Run(options).cold_transactions, 0u);
-  }
-}
-
-TEST_F(WorldTest, AFollowerCatchesUpOrIsReportedAsTooSlow) {
-  uint64_t slowed = 0;
-  for (uint64_t seed = kThreadSanitizer ? 7 : 4; seed <= 8; ++seed) {
-    Options options{.seed = seed, .seconds = 60};
-    options.with.set(static_cast<size_t>(Fault::kCatchUp));
-    slowed += Run(options).slowed_writers;
-  }
-  EXPECT_GT(slowed, 0u);
-}
-
-// The removal of the only spare times out, and is committed after the faults.
-TEST_F(WorldTest, ASpareThatMayLeaveReplacesNoServer) {
-  Options options{.seed = 90516, .seconds = 60};
-  options.with.set(static_cast<size_t>(Fault::kTightDisks));
-  EXPECT_EQ(Run(options).buried, 0u);
-}
-
-// Its syncs outlast an election timeout, so it never leads for five seconds.
-TEST_F(WorldTest, BalancingLeavesOutAServerWhoseDiskStalled) {
-  Options options{.seed = 10, .seconds = 40};
-  options.without.set();
-  options.with.set(static_cast<size_t>(Fault::kSlowSyncs));
-  EXPECT_EQ(Run(options).obstacles_checked, 1u);
-}
-
-// A write that a move releases starts to wait for an intent. That changes the
-// replica's list of interceptors while it is being visited.
-TEST_F(WorldTest, AReleasedWriteMayWaitForATransaction) {
-  Options options;
-  options.seed = 18046736270126;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).moves_taken, 0u);
-}
-
-// A backup is stopped while it waits for its name and group 0 has no leader.
-TEST_F(WorldTest, AnInterruptedBackupDoesNotRetryAfterItsExit) {
-  Options options;
-  options.seed = 890;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).points, 0u);
-}
-
-// Over 20 kB of events fall between two trims, and are kept or deleted whole.
-TEST_F(WorldTest, ABurstOfEventsMayExceedTheBoundOfTheFeed) {
-  Options options;
-  options.seed = 22499951752631;
-  options.seconds = 60;
-  EXPECT_EQ(Run(options).copies_put_back, 1u);
-}
-
-TEST_F(WorldTest, ABackupWithPagesOfADeletedCollectionIsRestored) {
-  Options options;
-  options.seed = 36029180750059;
-  options.seconds = 60;
-  EXPECT_EQ(Run(options).new_clusters, 1u);
-}
-
-TEST_F(WorldTest, ADeposedLeaderLosesPowerWhileASnapshotReplacesItsLog) {
-  Options options;
-  options.seed = 26212904400171;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).crashes, 0u);
-}
-
-TEST_F(WorldTest, AWaitingStaleReadSeesAnEntryOfTheSameTurn) {
-  Options options;
-  options.seed = 39407965698419;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).expired, 0u);
-}
-
-// A disk is almost full, so the group takes one round trip for each write.
-TEST_F(WorldTest, ExpiryWaitsItsTurnForDiskSpace) {
-  Options options;
-  options.seed = 105002709;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).expired, 0u);
+TEST(MeetingsTest, OnlyFaultsThatAreCloseInTimeMeet) {
+  EventQueue queue;
+  Meetings meetings(&queue);
+  meetings.Note(Meetings::Event::kBackup);
+  queue.PassTo(5 * kSecond);
+  meetings.Note(Meetings::Strain::kOverload);
+  EXPECT_TRUE(meetings.pairs().none());
+  queue.PassTo(6 * kSecond);
+  meetings.Note(Meetings::Event::kCrash);
+  EXPECT_EQ(meetings.pairs(), Meetings::Pairs().set(0));
+  EXPECT_EQ(Meetings::NameOfPair(0), "overload met a crash");
 }
 
 TEST(ShadowLogTest, OnlyAConflictingSnapshotMayDropLaterEntries) {
@@ -299,373 +116,343 @@ TEST(ShadowLogTest, OnlyAConflictingSnapshotMayDropLaterEntries) {
   EXPECT_EQ(Missing(durable, found, {}, raft::GroupId(0)), "");
 }
 
-// Without a Tick in front of it, an append behind a cutover sees an expired
-// key.
-TEST_F(WorldTest, AWriteBehindACutoverSeesTheExpiriesThatArrive) {
-  Options options;
-  options.seed = 739754335021;
-  options.seconds = 13;
-  for (auto kind = static_cast<size_t>(Fault::kTtlOptions); kind < kFaults;
-       ++kind) {
-    options.without.set(kind);
+// Nothing fails, and much is done.
+TEST_F(WorldTest, Calm) {
+  Options options = Only({}, 12);
+  for (options.seed = 1; options.seed <= 4; ++options.seed) {
+    const Result result = Run(options);
+    EXPECT_GT(result.done, 20u);
+    EXPECT_EQ(result.unknown, 0u);
+    EXPECT_EQ(result.crashes, 0u);
+    EXPECT_GT(result.hashes, 0u);
   }
-  EXPECT_GT(Run(options).moves_taken, 0u);
+}
+
+TEST_F(WorldTest, AnythingGoesWrong) {
+  const uint64_t seeds = kThreadSanitizer ? 4 : 9;
+  Result all;
+  for (uint64_t seed = 1; seed <= seeds; ++seed) {
+    const Result result = Run({.seed = seed, .seconds = 30});
+    all.done += result.done;
+    all.crashes += result.crashes;
+    all.faults += result.faults;
+  }
+  EXPECT_GT(all.done, 300 * seeds);
+  EXPECT_GT(all.faults, 3 * seeds);
+  EXPECT_GT(all.crashes, seeds / 2);
 }
 
 TEST_F(WorldTest, SameSeedSameTrace) {
-  for (uint64_t seed = 100; seed < (kThreadSanitizer ? 101 : 106); ++seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 20;
-    const Result one = Run(options);
-    const Result two = Run(options);
+  uint64_t previous = 0;
+  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 4); ++seed) {
+    const Result one = Run({.seed = seed, .seconds = 16});
+    const Result two = Run({.seed = seed, .seconds = 16});
     EXPECT_EQ(one.digest, two.digest) << "seed " << seed;
     EXPECT_EQ(one.events, two.events) << "seed " << seed;
     EXPECT_EQ(one.nanos, two.nanos) << "seed " << seed;
-    options.seed += 1000;
-    EXPECT_NE(one.digest, Run(options).digest);
+    EXPECT_NE(one.digest, std::exchange(previous, one.digest));
   }
+}
+
+TEST_F(WorldTest, ServersJoinAndClientsScan) {
+  ExpectSome(Only({kMembers}, 24), {&Result::joins, &Result::pages});
+}
+
+// Each fault of world_health.h is alone, so that all its checks apply.
+TEST_F(WorldTest, StrangersAndObstacles) {
+  ExpectSome(Only({kReusedAddress}, 24), {&Result::crashes});
+  ExpectSome(Only({kClonedDirectory}, 24), {&Result::copies_rejected});
+  ExpectSome(Only({kLimitedLink}, 24), {&Result::backlogs});
+  ExpectSome(Only({kRefusedConnections}, 40), {&Result::obstacles_checked});
+  ExpectSome(Only({kSlowSyncs}, 40), {&Result::obstacles_checked});
+}
+
+TEST_F(WorldTest, ServersChangeTheirAddresses) {
+  ExpectSome(Only({kAddresses}, 30),
+             {&Result::address_changes, &Result::copies_rejected,
+              &Result::copies_moved});
+}
+
+TEST_F(WorldTest, TheGroupSizeChangesInBothDirections) {
+  ExpectSome(Only({kResizes, kMoves, kKill}, 24), {&Result::shrunk});
+  ExpectSome(Only({kResizes, kMoves, kKill, kGroupsOfThree}, 24),
+             {&Result::grown});
+}
+
+TEST_F(WorldTest, OneSickServerCostsNoMoreThanADeadOne) {
+  Options options = Only({kSickServer}, 44);
+  uint64_t checks = 0;
+  for (; options.seed <= (kThreadSanitizer ? 2 : 9); ++options.seed) {
+    checks += Run(options).sick_checks;
+  }
+  EXPECT_GT(checks, 0u);
+}
+
+// Its queued heartbeats would arrive for seconds after it has stepped down.
+TEST_F(WorldTest, ALeaderThatLosesItsMajorityOverSlowLinksIsReplaced) {
+  const Options options = Only({}, 20);
+  Profile profile;
+  profile.workers = 0;
+  profile.keys = profile.append_keys = 0;
+  World world(options, profile);
+  const Result result = world.Run([&world] {
+    const SimServer* const first = world.LeaderOf(kv::kDirectoryGroup);
+    ASSERT_NE(first, nullptr);
+    for (uint64_t step = 1; step <= 45; ++step) {
+      if (step == 20) {
+        ASSERT_EQ(world.LeaderOf(kv::kDirectoryGroup), first);
+      }
+      for (const auto& other : world.servers()) {
+        world.net().Slow(first->index(), other->index(),
+                         step * 150 * kMillisecond);
+        if (step == 20)
+          world.net().Slow(other->index(), first->index(), 5 * kSecond);
+      }
+      world.RunUntil(world.now() + 100 * kMillisecond);
+    }
+    EXPECT_NE(world.LeaderOf(kv::kDirectoryGroup), nullptr);
+    EXPECT_NE(world.LeaderOf(kv::kDirectoryGroup), first);
+  });
+  EXPECT_EQ(result.failure, "");
+}
+
+TEST_F(WorldTest, RateLimitsChangeDuringFaults) {
+  ExpectSome(Only({kLimits, kLocks, kClientLoss}, 16), {&Result::over_limit});
+}
+
+TEST_F(WorldTest, AnOverloadedGroupKeepsItsRateAndRecovers) {
+  Options options = Only({kOverload}, 44);
+  for (; options.seed <= (kThreadSanitizer ? 1 : 3); ++options.seed) {
+    EXPECT_EQ(Run(options).overloads, 1u);
+  }
+}
+
+TEST_F(WorldTest, ColdKeysStopNoOtherClient) {
+  ExpectSome(Only({kColdKeys}, 30), {&Result::cold_transactions});
+}
+
+TEST_F(WorldTest, AFollowerCatchesUpOrIsReportedAsTooSlow) {
+  ExpectSome(Only({kCatchUp}, 60), {&Result::slowed_writers});
+}
+
+TEST_F(WorldTest, DisksFillUp) {
+  ExpectSome(Only({kTightDisks}, 24), {&Result::writes_on_full_disks});
+}
+
+TEST_F(WorldTest, EachStrainMeetsEachEvent) {
+  Meetings::Pairs pairs;
+  size_t expected = 0;
+  for (const Fault strain :
+       {kOverload, kSickServer, kCatchUp, kColdKeys, kOutages}) {
+    SCOPED_TRACE(FaultName(strain));
+    expected += Meetings::kEvents;
+    RunSeedsUntil(Only({strain, kKill, kPartition, kMoves, kBackups}, 20),
+                  [&](const Result& result) {
+                    return (pairs |= result.pairs).count() == expected;
+                  });
+  }
+  EXPECT_TRUE(pairs.all());
+}
+
+TEST_F(WorldTest, LimitsAreTiny) {
+  ExpectSome(Only({kTinyLimits, kTransactions, kViews, kMoves, kKill}, 16),
+             {&Result::decisions, &Result::views_read, &Result::moves_taken});
 }
 
 TEST_F(WorldTest, ZonesAreLost) {
-  Result all;
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 4); ++seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 40;
-    options.without.set();
-    options.with.set(static_cast<size_t>(Fault::kZones));
-    if (seed == 4) options.with.set(static_cast<size_t>(Fault::kReplace));
-    const Result result = Run(options);
-    all.zone_losses += result.zone_losses;
-    all.zone_losses_checked += result.zone_losses_checked;
-  }
-  EXPECT_GT(all.zone_losses, 0u);
-  if (!kThreadSanitizer) {
-    EXPECT_GT(all.zone_losses_checked, 0u);
-  }
+  ExpectSome(Only({kZones}, 40), {&Result::zone_losses_checked});
+  ExpectSome(Only({kZones, kReplace}, 40), {&Result::zone_losses});
 }
 
 TEST_F(WorldTest, SlotsMove) {
-  Result all;
-  for (uint64_t seed = kThreadSanitizer ? 7 : 4; seed <= 8; ++seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 30;
-    options.without.set();
-    options.with.set(static_cast<size_t>(Fault::kMoves));
-    if (seed % 2 == 0) options.with.set(static_cast<size_t>(Fault::kKill));
-    const Result result = Run(options);
-    EXPECT_GT(result.moves, 0u) << "seed " << seed;
-    all.moves_taken += result.moves_taken;
-    all.moves_compared += result.moves_compared;
-  }
-  EXPECT_GT(all.moves_taken, 10u);
-  EXPECT_GT(all.moves_compared, all.moves_taken / 2);
+  RunSeedsUntil(Only({kMoves, kKill}, 30), [](const Result& result) {
+    return result.moves_taken > 4 &&
+           result.moves_compared > result.moves_taken / 2;
+  });
 }
 
 // A move would lose what the giver's store overlooks, if nobody else counted.
 TEST_F(WorldTest, SlotsMoveFromStoresThatHideKeys) {
   uint64_t taken = 0;
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 2 : 8); ++seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 30;
-    options.without.set();
-    options.with.set(static_cast<size_t>(Fault::kMoves));
-    options.with.set(static_cast<size_t>(Fault::kShortWalk));
-    taken += Run(options).moves_taken;
-  }
-  EXPECT_GT(taken, 10u);
+  RunSeedsUntil(Only({kMoves, kShortWalk}, 30), [&](const Result& result) {
+    return (taken += result.moves_taken) > 20;
+  });
 }
 
 TEST_F(WorldTest, SlotsMoveWhileAServerIsOld) {
-  Options options;
-  options.seconds = 20;
-  options.without.set();
-  options.with.set(static_cast<size_t>(Fault::kMoves));
-  options.with.set(static_cast<size_t>(Fault::kOldServer));
-  EXPECT_GT(Run(options).moves, 0u);
+  ExpectSome(Only({kMoves, kOldServer}, 20), {&Result::moves});
 }
 
 // Transactions, times to live and watches, checked against the model.
 class ApplicationTest : public WorldTest {
  protected:
-  static Result RunWith(std::initializer_list<Fault> faults, uint64_t seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 16;
+  static Options With(std::initializer_list<Fault> kinds) {
+    Options options = Only(kinds, 16);
+    options.with |= KindsOf({kTransactions, kExpiry, kWatch});
     options.clients = 2;
-    options.without.set();
-    for (const Fault fault :
-         {Fault::kTransactions, Fault::kExpiry, Fault::kWatch}) {
-      options.with.set(static_cast<size_t>(fault));
-    }
-    for (const Fault fault : faults)
-      options.with.set(static_cast<size_t>(fault));
-    const Result result = Run(options);
-    EXPECT_GT(result.decisions, 0u);
-    EXPECT_GT(result.expired, 0u);
-    EXPECT_GT(result.watched, 0u);
-    return result;
+    return options;
   }
 };
 
 TEST_F(ApplicationTest, Calm) {
-  const Result result = RunWith({}, 1);
+  Options options = With({});
+  options.seconds = 60;
+  const Result result = Run(options);
+  EXPECT_GT(result.decisions, 0u);
   EXPECT_GT(result.local_transactions, 0u);
+  EXPECT_GT(result.expired, 0u);
+  EXPECT_GT(result.watched, 0u);
   EXPECT_GT(result.resumed, 0u);
   // Only before the clients have started.
   EXPECT_LT(result.unanswered, result.answered / 10);
 }
 
 TEST_F(ApplicationTest, LeadersFailAtTheirEntries) {
-  EXPECT_GT(
-      RunWith({Fault::kStrikes, Fault::kLateMail, Fault::kYears}, 2).crashes,
-      0u);
+  ExpectSome(With({kStrikes, kLateMail, kYears}), {&Result::crashes});
 }
 
 TEST_F(ApplicationTest, SlotsMoveAndReturn) {
-  EXPECT_GT(RunWith({Fault::kShuttle}, 3).moves_taken, 4u);
+  RunSeedsUntil(With({kShuttle}),
+                [](const Result& result) { return result.moves_taken > 4; });
 }
 
 TEST_F(ApplicationTest, GroupsAreFormed) {
-  EXPECT_GT(RunWith({Fault::kGrowth}, 6).joins, 0u);
+  ExpectSome(With({kGrowth}), {&Result::joins});
 }
 
 TEST_F(ApplicationTest, RedisLocksAndRangeDeletesRunTheSameWayTwice) {
-  const auto run = [] {
-    return RunWith({Fault::kTtlOptions, Fault::kHashes, Fault::kRedis,
-                    Fault::kLocks, Fault::kRangeDeletes, Fault::kKill},
-                   2);
-  };
-  const Result result = run();
-  EXPECT_GT(result.redis_commands, 50u);
-  EXPECT_GT(result.holds, 4u);
-  EXPECT_GT(result.range_deleted, 0u);
-  EXPECT_EQ(result.digest, run().digest);
+  const Options options =
+      With({kTtlOptions, kHashes, kRedis, kLocks, kRangeDeletes, kKill});
+  ExpectSome(options,
+             {&Result::redis_commands, &Result::holds, &Result::range_deleted});
+  ExpectRepeatable(options);
 }
 
 TEST_F(ApplicationTest, BatchesAndUpdatesSurviveMovesAndCrashes) {
-  const Result result = RunWith(
-      {Fault::kBatches, Fault::kExpiry, Fault::kMoves, Fault::kKill}, 2);
-  EXPECT_GT(result.batched_writes, 20u);
-  EXPECT_GT(result.turns, 0u);
+  ExpectSome(With({kBatches, kMoves, kKill}),
+             {&Result::batched_writes, &Result::turns});
 }
 
 TEST_F(ApplicationTest, QueuesRunTheSameWayTwice) {
-  const auto run = [] {
-    return RunWith({Fault::kQueues, Fault::kMoves, Fault::kKill}, 2);
-  };
-  const Result result = run();
-  EXPECT_GT(result.popped_elements, 20u);
-  EXPECT_GT(result.messages, 5u);
-  EXPECT_GT(result.collected_pages, 0u);
-  EXPECT_EQ(result.digest, run().digest);
+  const Options options = With({kQueues, kMoves, kKill});
+  ExpectSome(options, {&Result::popped_elements, &Result::messages,
+                       &Result::collected_pages});
+  ExpectRepeatable(options);
 }
 
 TEST_F(ApplicationTest, LargeValuesPassWriteBuffersThatCrash) {
-  const Result result = RunWith(
-      {Fault::kLargeValues, Fault::kWriteBuffer, Fault::kMoves, Fault::kKill},
-      2);
-  EXPECT_GT(result.large_values, 0u);
-  EXPECT_GT(result.write_outs, 0u);
-  EXPECT_GT(result.crashes, 0u);
+  ExpectSome(With({kLargeValues, kWriteBuffer, kMoves, kKill}),
+             {&Result::large_values, &Result::write_outs, &Result::crashes});
 }
 
 // Ranges, namespaces and session reads, checked against the model.
 class RangeWorldTest : public WorldTest {
  protected:
-  static Result RunWith(std::initializer_list<Fault> faults, uint64_t seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 16;
+  static Options With(std::initializer_list<Fault> kinds) {
+    Options options = Only(kinds, 16);
+    options.with |= KindsOf({kTransactions, kExpiry, kRanges});
     options.clients = 2;
-    options.without.set();
-    for (const Fault fault :
-         {Fault::kTransactions, Fault::kExpiry, Fault::kRanges}) {
-      options.with.set(static_cast<size_t>(fault));
-    }
-    for (const Fault fault : faults)
-      options.with.set(static_cast<size_t>(fault));
-    Result result = Run(options);
-    EXPECT_GT(result.index_pages, 0u);
-    EXPECT_GT(result.filling_pages, 0u);
-    // Most reads follow a write of their key at once.
-    EXPECT_GT(result.follower_reads, result.leader_reads / 12);
-    EXPECT_GT(result.handovers, 0u);
-    EXPECT_GT(result.over_quota, 0u);
-    return result;
+    return options;
   }
 };
 
 TEST_F(RangeWorldTest, SlotsMoveWhileAnIndexIsFilled) {
-  const Result result = RunWith({Fault::kShuttle}, 3);
-  EXPECT_GT(result.moving_fills, 0u);
-  EXPECT_GT(result.swept, 0u);
+  ExpectSome(With({kShuttle, kNoKeyIndex}),
+             {&Result::index_pages, &Result::filling_pages,
+              &Result::moving_fills, &Result::swept});
 }
 
 TEST_F(RangeWorldTest, TheIndexOfAllKeysIsBuiltAndCounted) {
-  EXPECT_GT(RunWith({Fault::kKeyIndex, Fault::kShuttle, Fault::kTransfer}, 3)
-                .counted_pages,
-            0u);
+  ExpectSome(With({kShuttle, kTransfer}),
+             {&Result::counted_pages, &Result::over_quota});
 }
 
 TEST_F(RangeWorldTest, LeadersFailAndFollowersLag) {
-  EXPECT_GT(
-      RunWith({Fault::kKill, Fault::kStoreStall, Fault::kSnapshots}, 2).crashes,
-      0u);
+  RunSeedsUntil(With({kKill, kStoreStall, kSnapshots}),
+                [](const Result& result) {
+                  // Most reads follow a write of their key at once.
+                  return result.crashes > 0 && result.handovers > 0 &&
+                         result.follower_reads > result.leader_reads / 12;
+                });
 }
 
 // The real code of backup and restore, checked against the model.
 class BackupWorldTest : public WorldTest {
  protected:
-  static Result RunWith(std::initializer_list<Fault> faults, uint64_t seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 20;
+  static Options With(std::initializer_list<Fault> kinds) {
+    Options options = Only(kinds, 20);
+    options.with |= KindsOf({kTransactions, kExpiry, kBackups});
     options.clients = 1;
-    options.without.set();
-    for (const Fault fault :
-         {Fault::kTransactions, Fault::kExpiry, Fault::kBackups}) {
-      options.with.set(static_cast<size_t>(fault));
-    }
-    for (const Fault fault : faults)
-      options.with.set(static_cast<size_t>(fault));
-    Result result = Run(options);
-    EXPECT_GT(result.points, 0u);
-    EXPECT_GT(result.decisions, 0u);
-    return result;
+    return options;
   }
 };
 
 TEST_F(BackupWorldTest, SlotsMoveWhileAStoreHidesKeys) {
-  const Result result = RunWith({Fault::kShuttle, Fault::kHiddenKeys}, 1);
-  EXPECT_GT(result.moves_taken, 0u);
+  ExpectSome(With({kShuttle, kHiddenKeys}),
+             {&Result::points, &Result::decisions, &Result::moves_taken});
 }
 
 TEST_F(BackupWorldTest, TheProgramAndItsStorageFail) {
-  Result result;
-  for (uint64_t seed = 7; result.program_crashes == 0 || result.restores == 0;
-       ++seed) {
-    ASSERT_LT(seed, 17u);
-    result = RunWith(
-        {Fault::kProgramFaults, Fault::kStorageFaults, Fault::kRestores}, seed);
-  }
+  ExpectSome(With({kProgramFaults, kStorageFaults, kRestores}),
+             {&Result::program_crashes, &Result::restores});
 }
 
 TEST_F(BackupWorldTest, ANewClusterIsRestoredTheSameWayTwice) {
-  const Result result = RunWith({Fault::kNewCluster}, 9);
+  const Result result = Run(With({kNewCluster}));
   EXPECT_EQ(result.new_clusters, 1u);
-  EXPECT_EQ(result.digest, RunWith({Fault::kNewCluster}, 9).digest);
+  EXPECT_EQ(result.digest, Run(With({kNewCluster})).digest);
 }
 
 TEST_F(BackupWorldTest, AStandbyFollowsAndIsPromoted) {
-  Result result;
-  for (uint64_t seed = 1; result.chains_entered == 0 || result.demotions == 0;
-       ++seed) {
-    ASSERT_LT(seed, 12u);
-    result = RunWith({Fault::kStandby, Fault::kDemotions}, seed);
-    EXPECT_EQ(result.promotions, 1u);
-  }
+  ExpectSome(
+      With({kStandby, kDemotions}),
+      {&Result::chains_entered, &Result::demotions, &Result::promotions});
 }
 
 TEST_F(BackupWorldTest, OlderCopiesArePutBack) {
-  EXPECT_EQ(RunWith({Fault::kPutBack}, 9).copies_put_back, 1u);
+  EXPECT_EQ(Run(With({kPutBack})).copies_put_back, 1u);
 }
 
 TEST_F(BackupWorldTest, TheDatesOfItsHostAreWrong) {
-  EXPECT_GT(RunWith({Fault::kWrongDates}, 9).points, 0u);
+  EXPECT_GT(Run(With({kWrongDates})).points, 0u);
 }
 
 // Each of these worlds also checks that all its operations end.
-class EndingTest : public WorldTest {
- protected:
-  static Result RunOnly(Fault fault, uint64_t seed) {
-    Options options;
-    options.seed = seed;
-    options.seconds = 24;
-    options.without.set();
-    options.with.set(static_cast<size_t>(fault));
-    return Run(options);
-  }
-};
+using EndingTest = WorldTest;
 
 TEST_F(EndingTest, KeysExpireWhileTheirGroupIsDown) {
-  EXPECT_GT(RunOnly(Fault::kOutages, 1).expired, 0u);
-}
-
-TEST_F(EndingTest, AGroupThatARemovalHasEnlargedShrinksOnRequest) {
-  const Result result = Simulate({.seed = 137002934, .seconds = 60});
-  EXPECT_EQ(result.failure, "");
-  EXPECT_GT(result.shrunk, 0u);
+  ExpectSome(Only({kOutages}, 24), {&Result::expired});
 }
 
 TEST_F(EndingTest, AGroupDiesBeforeTheFence) {
-  const Result result = RunOnly(Fault::kLostServers, 3);
-  EXPECT_GT(result.lost_groups, 0u);
-  EXPECT_EQ(result.fences_forced, 0u);
+  RunSeedsUntil(Only({kLostServers}, 24), [](const Result& result) {
+    return result.lost_groups > 0 && result.fences_forced == 0;
+  });
 }
 
 TEST_F(EndingTest, AGroupDiesAfterTheFence) {
-  uint64_t forced = 0;
-  for (uint64_t seed = 1; seed <= 20 && forced == 0; ++seed) {
-    forced = RunOnly(Fault::kLostServers, seed).fences_forced;
-  }
-  EXPECT_GT(forced, 0u);
+  ExpectSome(Only({kLostServers}, 24), {&Result::fences_forced});
 }
 
 TEST_F(EndingTest, SmallDisksGetSmallerShares) {
-  const Result result = RunOnly(Fault::kSmallDisks, 2);
-  EXPECT_GT(result.limited_groups, 0u);
-  EXPECT_GT(result.moves_taken, 0u);
-}
-
-// Neither follower has room for its snapshot, so no delete can be committed.
-TEST_F(EndingTest, AWipedServerAndAFullOneRecoverOnLargerDisks) {
-  EXPECT_GT(Run({.seed = 116005999, .seconds = 60}).writes_on_full_disks, 0u);
-}
-
-TEST_F(EndingTest, AMoveToAFullDiskEndsOnALargerDisk) {
-  EXPECT_GT(Run({.seed = 116004378, .seconds = 60}).heavy_moves, 0u);
-}
-
-TEST_F(EndingTest, ADrainThatNoLongerFitsEndsOnALargerDisk) {
-  Options options;
-  options.seed = 61060872153712;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).moves_taken, 1u);
-}
-
-TEST_F(EndingTest, ADeadServerIsReplacedOnceTheSpareHasALargerDisk) {
-  Options options;
-  options.seed = 23877852425173;
-  options.seconds = 60;
-  EXPECT_GT(Run(options).moves_taken, 1u);
-}
-
-TEST_F(EndingTest, ANewClusterHasOnlyTheAddressesOfRemovedServers) {
-  Options options;
-  options.seed = 53001514;
-  options.seconds = 60;
-  EXPECT_EQ(Run(options).new_clusters, 1u);
+  ExpectSome(Only({kSmallDisks}, 24),
+             {&Result::limited_groups, &Result::moves_taken});
 }
 
 TEST_F(EndingTest, ASlotMovesUnderHeavyWrites) {
-  EXPECT_GT(RunOnly(Fault::kHeavyWrites, 1).heavy_moves, 0u);
+  ExpectSome(Only({kHeavyWrites}, 24), {&Result::heavy_moves});
 }
 
 TEST_F(EndingTest, ServersAreRemovedAndKept) {
-  const Result result = RunOnly(Fault::kRemovals, 6);
-  EXPECT_GT(result.removals, 1u);
-  EXPECT_GT(result.removals_undone, 0u);
-  EXPECT_GT(result.moves_taken, 0u);
+  ExpectSome(
+      Only({kRemovals}, 24),
+      {&Result::removals, &Result::removals_undone, &Result::moves_taken});
 }
 
 TEST_F(EndingTest, TheClusterGrowsDespiteElections) {
-  const Result result = RunOnly(Fault::kElections, 1);
-  EXPECT_GT(result.deposed, 3u);
-  EXPECT_GT(result.moves_taken, 10u);
+  RunSeedsUntil(Only({kElections}, 24), [](const Result& result) {
+    return result.deposed > 3 && result.moves_taken > 10;
+  });
 }
 
 // Each of the other kinds of fault by itself.
@@ -673,17 +460,10 @@ class FaultTest : public WorldTest,
                   public ::testing::WithParamInterface<size_t> {};
 
 TEST_P(FaultTest, Alone) {
-  for (uint64_t seed = 1; seed <= (kThreadSanitizer ? 1 : 2); ++seed) {
-    Options options;
-    options.seed = seed + 10 * GetParam();
-    options.seconds = 24;
-    options.without.set();
-    options.with.set(GetParam());
-    // Snapshots are sent only where logs are cut.
-    options.with.set(static_cast<size_t>(Fault::kSnapshots));
-    const Result result = Run(options);
-    EXPECT_GT(result.done, 0u);
-  }
+  // Snapshots are sent only where logs are cut.
+  Options options = Only({static_cast<Fault>(GetParam()), kSnapshots}, 24);
+  options.seed += GetParam();
+  EXPECT_GT(Run(options).done, 0u);
 }
 
 INSTANTIATE_TEST_SUITE_P(

@@ -1,4 +1,5 @@
-# Adds up files of `kv739-sim --probes`, and fails if no seed has reached some probe.
+# Adds up files of `kv739-sim --probes`, and fails if no seed has reached some probe, rare event or
+# pair of faults.
 { seeds[substr($0, length($1) + 2)] += $1 }
 END {
   for (name in seeds) {

@@ -63,7 +63,7 @@ DisasterShape DrawDisaster(uint64_t seed) {
 Disaster::Disaster(uint64_t seed, DisasterShape shape, bool trace)
     : shape_(std::move(shape)),
       world_(DisasterOptions(seed, trace), DisasterProfile(seed, shape_)),
-      random_(sim::SimRandom(seed + 0xd15a).Next()),
+      random_(world_.SeedOf("disaster")),
       operator_(&world_,
                 [this](uint64_t nanos) {
                   Pass(nanos);

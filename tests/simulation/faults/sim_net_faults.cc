@@ -44,6 +44,14 @@ void SimNet::Limit(int from, int to, uint64_t bytes_per_s, uint64_t nanos) {
   }
 }
 
+void SimNet::LimitAll(uint64_t bytes_per_s, uint64_t nanos) {
+  for (int from = 0; from < servers_; ++from) {
+    for (int to = 0; to < servers_; ++to) {
+      if (from != to) Limit(from, to, bytes_per_s, nanos);
+    }
+  }
+}
+
 // As server::PeerConnection, which reports a backlog at both ends.
 void SimNet::WatchBacklog(int from, int to, uint64_t until) {
   constexpr uint64_t kHeartbeatNanos = 100 * kMillisecond;

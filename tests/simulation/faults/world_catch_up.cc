@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "tests/simulation/machine/sim_net.h"
 #include "tests/simulation/machine/sim_server.h"
+#include "tests/simulation/machine/sim_streams.h"
 #include "tests/simulation/workloads/world_requests.h"
 #include "tests/simulation/world.h"
 
@@ -72,6 +73,7 @@ class CatchUp : public Workload {
     }
     After(2 * kSecond, [this] {
       SlowLinks(45 * kMillisecond);
+      world_->streams().SlowDown(follower_);
       follower_->Start();
       began_at_ = world_->now();
       Write();

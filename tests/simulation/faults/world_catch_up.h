@@ -1,5 +1,6 @@
-// A follower returns after a long absence, in a world that has no other faults.
-// Its snapshot and its log arrive slowly, and a writer may outrun them.
+// A follower returns after a long absence, in the mixes of TimedKinds();
+// world_strains.h has the others. Its snapshot and its log arrive slowly, and a
+// writer may outrun them.
 //
 //   P49 the follower catches up with one snapshot, while the leader's log stays
 //       within its budget. A writer that is much slower than the follower is
@@ -20,7 +21,6 @@ namespace kv739::world {
 // The settings of such a world.
 inline constexpr uint64_t kCatchUpLogBytes = 256 << 10;
 inline constexpr uint64_t kCatchUpWindowBytes = 64 << 10;
-inline constexpr uint64_t kCatchUpChunkNanos = 1500 * kMillisecond;
 
 std::unique_ptr<Workload> NewCatchUp(World* world, uint64_t seed);
 

@@ -13,6 +13,21 @@
 
 namespace kv739::world {
 
+FaultMaker::FaultMaker(World* world)
+    : world_(world),
+      random_(world->SeedOf("faults")),
+      losses_(world),
+      moves_(world, world->SeedOf("moves")),
+      growth_(world, world->SeedOf("growth")),
+      lost_(world, world->SeedOf("lost servers")),
+      small_disks_(world),
+      elections_(world, world->SeedOf("elections")),
+      heavy_writer_(world),
+      removals_(world, world->SeedOf("removals")),
+      zones_(world, world->SeedOf("zones")),
+      health_(world),
+      sizes_(world, world->SeedOf("group sizes")) {}
+
 void FaultMaker::Start() {
   for (size_t i = 0; i < kFaults; ++i) {
     const auto fault = static_cast<Fault>(i);
@@ -147,9 +162,9 @@ void FaultMaker::Make(Fault fault) {
   if (any == nullptr) return;
   switch (fault) {
     case Fault::kKill:
-      return any->Crash(false, DownTime());
     case Fault::kPowerLoss:
-      return any->Crash(true, DownTime());
+      world_->meetings().Note(Meetings::Event::kCrash);
+      return any->Crash(fault == Fault::kPowerLoss, DownTime());
     case Fault::kStep:
       return any->DieInWrite(random_.Between(1, 12));
     case Fault::kPause:
@@ -230,10 +245,16 @@ void FaultMaker::Partition() {
     if (side.back()) mask |= uint64_t{1} << i;
   }
   world_->journal().Note("partition", mask);
+  const auto runs = [&](int n) {
+    return n < servers && world_->servers()[n]->running();
+  };
   std::vector<std::pair<int, int>> cut;
   for (int a = 0; a < servers + clients; ++a) {
     for (int b = 0; b < servers + clients; ++b) {
-      if (side[a] != side[b]) cut.emplace_back(a, b);
+      if (side[a] == side[b]) continue;
+      cut.emplace_back(a, b);
+      if (runs(a) && runs(b))
+        world_->meetings().Note(Meetings::Event::kPartition);
     }
   }
   Cut(std::move(cut));

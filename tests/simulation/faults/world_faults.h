@@ -28,20 +28,8 @@ class World;
 
 class FaultMaker {
  public:
-  FaultMaker(World* world, uint64_t seed)
-      : world_(world),
-        random_(seed),
-        losses_(world),
-        moves_(world, ~seed),
-        growth_(world, seed + 1),
-        lost_(world, seed + 2),
-        small_disks_(world),
-        elections_(world, seed + 4),
-        heavy_writer_(world),
-        removals_(world, seed + 5),
-        zones_(world, seed + 6),
-        health_(world, seed + 7),
-        sizes_(world, seed + 8) {}
+  explicit FaultMaker(World* world);
+
   void Start();
   // No new faults from now on, except for elections and heavy writes.
   void Stop();

@@ -19,15 +19,20 @@ constexpr uint64_t kHandoverNanos = 13 * kSecond;
 
 }  // namespace
 
-bool Health::Alone() const {
+Health::Health(World* world)
+    : world_(world),
+      random_(world->SeedOf("health")),
+      sickness_(world, world->SeedOf("sickness")) {}
+
+bool Health::IsTimed() const {
   const Profile& p = world_->profile();
-  return p.CountFaults() == 1 &&
-         (p.has(Fault::kRefusedConnections) || p.has(Fault::kLimitedLink) ||
-          p.has(Fault::kSlowSyncs) || p.has(Fault::kSickServer));
+  return p.is_timed(Fault::kRefusedConnections) ||
+         p.is_timed(Fault::kLimitedLink) || p.is_timed(Fault::kSlowSyncs) ||
+         p.is_timed(Fault::kSickServer);
 }
 
 void Health::Start() {
-  if (Alone()) Write();
+  if (IsTimed()) Write();
   if (world_->profile().has(Fault::kSickServer)) sickness_.Start();
 }
 
@@ -48,7 +53,7 @@ void Health::Make(Fault fault) {
   SimServer* const other = servers[random_.Below(servers.size())].get();
   SimServer* const leader = world_->LeaderOf(kv::kDirectoryGroup);
   SimServer* const server =
-      leader != nullptr && (Alone() || random_.Chance(1, 2))
+      leader != nullptr && (IsTimed() || random_.Chance(1, 2))
           ? leader
           : servers[random_.Below(servers.size())].get();
   if (!server->running()) return;
@@ -69,12 +74,12 @@ void Health::Make(Fault fault) {
                         random_.Between(2, 10) * kSecond);
     return;
   }
-  if (Alone() && std::exchange(obstructing_, true)) return;
-  const bool must_hand_over = Alone();
+  if (IsTimed() && std::exchange(obstructing_, true)) return;
+  const bool must_hand_over = IsTimed();
   obstacles_.insert(server->index());
   Obstruct(fault, server, true);
   const uint64_t nanos =
-      Alone() ? kHandoverNanos : random_.Between(2, 15) * kSecond;
+      IsTimed() ? kHandoverNanos : random_.Between(2, 15) * kSecond;
   world_->queue().Add(world_->now() + nanos, [=, this] {
     if (must_hand_over && !world_->calm()) CheckHandedOver(*server);
     Obstruct(fault, server, false);
@@ -110,7 +115,7 @@ void Health::CheckHandedOver(const SimServer& server) {
 
 void Health::OnObstacle(const SimServer& server) {
   handed_over_.insert(server.index());
-  if (!Alone() && world_->profile().CountFaults() > 0) return;
+  if (!IsTimed() && !IsFaultless(world_->profile().faults)) return;
   if (obstacles_.contains(server.index()) ||
       sickness_.MayHandOver(server.index()))
     return;

@@ -5,8 +5,9 @@
 //       admitted acknowledges what no disk has, which breaks P6
 //   P42 a member that its leader counts on has what was committed a second ago
 //   P43 entries cross a connection again only after a rejection or a loss
-//   P44 without other faults, a leader hands over if and only if it is the
-//       obstacle
+//   P44 a leader hands over if and only if it is the obstacle
+//
+// P43 and P44 apply only in the mixes of TimedKinds().
 #ifndef KV739_TESTS_SIMULATION_FAULTS_WORLD_HEALTH_H_
 #define KV739_TESTS_SIMULATION_FAULTS_WORLD_HEALTH_H_
 
@@ -29,8 +30,7 @@ class Health {
   using Commits = std::map<raft::GroupId, raft::LogPosition>;
   static constexpr uint64_t kTicksPerCheck = 60;
 
-  Health(World* world, uint64_t seed)
-      : world_(world), random_(seed), sickness_(world, seed) {}
+  explicit Health(World* world);
 
   void Start();
   void Make(Fault fault);
@@ -41,8 +41,8 @@ class Health {
   bool HasHandedOver(int index) const { return handed_over_.contains(index); }
 
  private:
-  // No other kind of fault is in this world.
-  bool Alone() const;
+  // Whether the times of these faults are checked in this mix.
+  bool IsTimed() const;
   // Keeps the leader of group 0 busy, whatever the clients do.
   void Write();
   void ReuseAddress(SimServer* server);

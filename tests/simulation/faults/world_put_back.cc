@@ -9,7 +9,7 @@ namespace kv739::world {
 
 void PutCopiesBack(World* lost, const Options& options, Result* result) {
   World world(options);
-  sim::SimRandom random(~options.seed);
+  sim::SimRandom random(world.SeedOf("older copies"));
   const uint64_t copied_at = random.Between(
       3 * kSecond,
       std::max(uint64_t{options.seconds} / 2, uint64_t{3}) * kSecond);

@@ -89,6 +89,13 @@ void Sickness::Delay(uint64_t nanos, uint64_t last) {
 
 void Sickness::Check() {
   if (world_->calm()) return;
+  if (world_->servers()[sick_]->running())
+    world_->meetings().Note(Meetings::Strain::kSickServer);
+  if (world_->profile().is_timed(Fault::kSickServer)) CheckService();
+  world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
+}
+
+void Sickness::CheckService() {
   for (const kv::GroupInfo& group : world_->first_map().groups) {
     if (Leads(group.id) && known_by_ == UINT64_MAX) {
       known_by_ = world_->now() + kSickRecoveryNanos;
@@ -111,7 +118,6 @@ void Sickness::Check() {
     if (world_->now() >= ready_by_) Require(IsReady(*server), 0);
   }
   world_->result().sick_checks += world_->now() >= recovered_by_;
-  world_->queue().Add(world_->now() + 250 * kMillisecond, [this] { Check(); });
 }
 
 bool Sickness::Leads(raft::GroupId group) const {

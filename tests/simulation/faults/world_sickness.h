@@ -1,5 +1,5 @@
-// One server, a leader or a follower, is sick until the calm, in a world that
-// has no other faults.
+// One server, a leader or a follower, is sick until the calm. P46 applies in
+// the mixes of TimedKinds().
 //
 //   P46 from 15 s after the sickness has begun, every group commits writes at a
 //       leader that the healthy servers can connect to, and these are ready. No
@@ -49,6 +49,7 @@ class Sickness {
   // In small steps, because a sudden delay looks like a death.
   void Delay(uint64_t nanos, uint64_t last);
   void Check();
+  void CheckService();
   bool Leads(raft::GroupId group) const;  // the sick server
   void TryWrite(raft::GroupId group);
   void TryReadiness(SimServer* server);

@@ -25,7 +25,7 @@ class TightDisks : public Workload {
       : Workload(world, seed, "P45"),
         has_other_program_(random_.Chance(1, 2)),
         value_bytes_(uint64_t{16 << 10} << random_.Below(4)),
-        denies_writes_(sim::SimRandom(~seed).Chance(2, 3)) {}
+        denies_writes_(random_.Chance(2, 3)) {}
 
   void Start() override {
     running_ = 0;
@@ -34,7 +34,7 @@ class TightDisks : public Workload {
       Read();
       Watch();
       if (has_other_program_) Occupy();
-      if (world_->profile().only_disks_fail) Restart();
+      if (is_timed()) Restart();
     });
   }
 
@@ -72,6 +72,10 @@ class TightDisks : public Workload {
  private:
   static constexpr int kKeys = 48;
   static constexpr uint64_t kReadNanos = 5 * kSecond;
+
+  bool is_timed() const {
+    return world_->profile().is_timed(Fault::kTightDisks);
+  }
 
   static std::string Key(uint64_t n) { return absl::StrCat(kTightPrefix, n); }
   void Send(kv::Request request, std::function<void(kv::Result)> done) {
@@ -223,7 +227,7 @@ class TightDisks : public Workload {
       return Fail(absl::StrCat("b. an allocation of server ", server->index(),
                                " has failed"));
     }
-    if (recovering_ || !world_->profile().only_disks_fail || MajorityLags()) {
+    if (recovering_ || !is_timed() || MajorityLags()) {
       read_at_ = world_->now();
     }
     if (world_->now() > read_at_ + kReadNanos) {

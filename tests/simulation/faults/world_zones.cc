@@ -58,9 +58,7 @@ void Zones::CutOff(const std::string& zone, bool cut) {
 
 void Zones::CheckLeaders(const kv::ClusterMap& before,
                          const std::string& lost) {
-  const Profile& profile = world_->profile();
-  if (profile.CountFaults() > (profile.has(Fault::kGroupsOfThree) ? 2 : 1))
-    return;
+  if (!world_->profile().is_timed(Fault::kZones)) return;
   const auto now = world_->NewestMap();
   for (const kv::GroupInfo& group : before.groups) {
     if (group.changing() || *now->FindGroup(group.id) != group ||

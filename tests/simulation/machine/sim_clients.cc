@@ -104,7 +104,9 @@ class SimClient::Sink : public server::ReplySink {
 };
 
 SimClient::SimClient(World* world, int number)
-    : world_(world), number_(number), random_(world->random().Next()) {
+    : world_(world),
+      number_(number),
+      random_(world->SeedOf(absl::StrCat("client ", number))) {
   if (world->profile().has(Fault::kClockRate)) {
     rate_ = random_.Between(900, 1100);
   }
@@ -140,6 +142,8 @@ void SimClient::Start() {
 void SimClient::Begin() {
   client::Engine::Options options;
   options.seed = random_.Next();
+  if (world_->profile().has(Fault::kTinyLimits))
+    options.max_batch_bytes = random_.Between(1, 1'000);
   if (engine_ == nullptr) {
     engine_ = std::make_unique<client::Engine>(
         kv::InitialClusterMap(world_->file()), options);

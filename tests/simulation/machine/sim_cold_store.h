@@ -15,7 +15,7 @@
 
 namespace kv739::world {
 
-inline constexpr absl::string_view kColdMark = "/cold/";
+inline constexpr absl::string_view kColdMark = "/uncached/";
 
 class ColdStore : public DamagedStore {
  public:
@@ -43,7 +43,11 @@ class ColdStore : public DamagedStore {
     return DamagedStore::reads_go_to_files();
   }
 
-  void DropCaches() { cached_.clear(); }
+  // `mark` replaces kColdMark, and must outlive the store. Every key has "".
+  void DropCaches(absl::string_view mark) {
+    mark_ = mark;
+    cached_.clear();
+  }
   // Returns how long the job has waited for the disk, outside of any loop.
   template <typename Job>
   uint64_t RunJob(Job& job) {
@@ -56,13 +60,14 @@ class ColdStore : public DamagedStore {
 
  private:
   bool IsCold(absl::string_view key) const {
-    return absl::StrContains(key, kColdMark) && !cached_.contains(key);
+    return absl::StrContains(key, mark_) && !cached_.contains(key);
   }
   bool Load(absl::string_view key) const {
     return IsCold(key) && cached_.emplace(key).second;
   }
   void Wait() const { (in_job_ ? job_nanos_ : loop_nanos_) += kMillisecond; }
 
+  absl::string_view mark_ = kColdMark;
   mutable absl::flat_hash_set<std::string> cached_;
   mutable bool in_job_ = false;
   mutable uint64_t job_nanos_ = 0;

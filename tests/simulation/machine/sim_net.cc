@@ -35,7 +35,7 @@ SimNet::SimNet(World* world, int servers, int clients)
     : world_(world),
       servers_(servers),
       endpoints_(servers + clients),
-      random_(world->random().Next()),
+      random_(world->SeedOf("network")),
       links_(static_cast<size_t>(endpoints_ * endpoints_)),
       addresses_(static_cast<size_t>(servers)),
       connections_(static_cast<size_t>(servers * servers)),
@@ -85,8 +85,7 @@ void SimNet::Send(int from, raft::NodeId to, PeerBatch batch) {
       (!calm_ && random_.Chance(p.loss, 1000))) {
     return link.sent.clear();
   }
-  if (p.has(Fault::kLimitedLink) && p.CountFaults() == 1)
-    CheckSentOnce(from, other, batch);
+  if (p.is_timed(Fault::kLimitedLink)) CheckSentOnce(from, other, batch);
   const int copies = !calm_ && random_.Chance(p.duplicate, 1000) ? 2 : 1;
   const raft::NodeId self = world_->servers()[from]->id();
   const uint64_t bytes = batch.bytes();

@@ -92,6 +92,7 @@ class SimNet {
   }
   void StopOpening(int server) { addresses_[server].opens = false; }
   void Limit(int from, int to, uint64_t bytes_per_s, uint64_t nanos);
+  void LimitAll(uint64_t bytes_per_s, uint64_t nanos);  // between servers
   // A clone of the server `original` calls `peer` from another host.
   void CallAsCopy(int original, int peer);
   void EndFaults();

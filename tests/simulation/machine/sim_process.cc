@@ -78,7 +78,7 @@ void SimServer::Transport::Reset(raft::NodeId peer) {
 
 void SimServer::Jobs::RunNext(uint64_t delay) {
   running_ = true;
-  sim::SimRandom& random = server_->world_->random();
+  sim::SimRandom& random = server_->random_;
   const uint64_t slow = random.Chance(1, 10) ? 20 * usual_us_ : usual_us_;
   server_->After(delay + random.Between(100, slow) * kMicrosecond, [this] {
     Job job = std::move(jobs_.front());
@@ -118,7 +118,7 @@ absl::StatusOr<std::unique_ptr<wal::Wal>> SimServer::OpenWal() {
   options.direct = world_->profile().direct;
   options.format_version =
       upgraded_ ? wal::kFormatVersion : wal::kFormatVersion - 1;
-  options.new_log_id = world_->random().Next() | 1;
+  options.new_log_id = random_.Next() | 1;
   options.space = space().ledger();
   if (world_->profile().encrypt) options.keys = NextKeys(disk_->files);
   return wal::Wal::Open(&disk_->files, "/wal", options);
@@ -198,7 +198,7 @@ void SimServer::Serve(std::shared_ptr<const kv::ClusterMap> map,
   }
   process_ = std::make_unique<Process>();
   process_->maps = std::make_unique<server::MapHolder>(std::move(map));
-  process_->random = std::make_unique<sim::SimRandom>(world_->random().Next());
+  process_->random = std::make_unique<sim::SimRandom>(random_.Next());
   process_->jobs = std::make_unique<Jobs>(this);
   process_->readers = std::make_unique<Jobs>(this, 500);
   auto replicas = OpenStorage(first);
@@ -238,7 +238,7 @@ void SimServer::StartFailed(const absl::Status& status) {
   EndProcess();
   disk_->store.Crash();
   if (absl::IsAborted(status)) {
-    disk_->files.PowerLoss([this] { return world_->random().Chance(1, 2); });
+    disk_->files.PowerLoss([this] { return random_.Chance(1, 2); });
   } else {
     disk_->files.Restart();
   }
@@ -255,7 +255,7 @@ void SimServer::StartFailed(const absl::Status& status) {
 void SimServer::StartLog() {
   SimLog::Parts parts;
   parts.wal = process_->wal.get();
-  parts.random = &world_->random();
+  parts.random = &random_;
   parts.after = [this](uint64_t delay, Task task) {
     After(delay, std::move(task));
   };
@@ -289,9 +289,33 @@ void SimServer::StartLog() {
           absl::StrCat("P10 server ", index_, " fails: ", status.ToString()));
     }
     disk_->under_way = std::move(writes);
-    Doom(world_->random().Chance(1, 2));
+    Doom(random_.Chance(1, 2));
   };
   process_->log = std::make_unique<SimLog>(std::move(parts));
+}
+
+// Each process makes about half of these limits so small that it reaches them.
+static void ShrinkLimits(sim::SimRandom* random, server::HostOptions* options) {
+  const auto shrink = [random]<typename T>(T* limit, uint64_t least,
+                                           uint64_t most) {
+    if (random->Chance(1, 2))
+      *limit = static_cast<T>(random->Between(least, most));
+  };
+  // With both, a follower could not keep up over a slow network.
+  if (random->Chance(1, 2)) {
+    shrink(&options->raft.max_inflight_messages, 1, 4);
+  } else {
+    shrink(&options->raft.max_append_entries, 2, 8);
+  }
+  shrink(&options->raft.max_cached_bytes, 0, 2'000);
+  shrink(&options->raft.max_apply_bytes, 1, 500);
+  shrink(&options->raft.max_pending_reads, 4, 16);
+  shrink(&options->max_inbox_events, 4, 64);
+  shrink(&options->max_pending_proposals, 4, 16);
+  shrink(&options->turn_keys, 1, 4);
+  shrink(&options->transaction_bytes, 2'000, 20'000);
+  shrink(&options->max_views, 2, 4);
+  shrink(&options->mover.window_pages, 1, 2);
 }
 
 absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
@@ -299,7 +323,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   server::HostOptions options;
   options.self = id();
   if (!p.zones.empty()) options.zone = p.zones[index()];
-  options.loops = p.servers >= 10 ? 2 : 1;
+  options.loops = p.loops;
   options.full_mesh_servers = FullMeshServers();
   options.vouched = !directory().Vouched().empty();
   options.take_redis_batch = [this](server::Operation* batch) {
@@ -325,6 +349,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   // So few that the few clients of a run leave work for other turns.
   if (p.gather_from == 2) options.turn_keys = 4;
   options.raft.cached_tail = 16;
+  options.raft.read_rounds_to_majority = true;  // as in kv739d
   options.raft.max_uncommitted_bytes = p.max_uncommitted_bytes;
   options.feed = {p.feed_keep_ms, p.feed_keep_bytes, p.feed_memory_bytes,
                   p.feed_backup_bytes};
@@ -333,7 +358,7 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.key_index = p.IndexesAllKeys(index());
   if (p.index_step_keys > 0) options.index_step_keys = p.index_step_keys;
   // A step reads 8 KiB for each of its keys, which must fit batch_read_bytes.
-  if (p.has(Fault::kKeyIndex) && p.has(Fault::kLargeValues))
+  if (!p.has(Fault::kNoKeyIndex) && p.has(Fault::kLargeValues))
     options.index_step_keys = 1;
   options.await_restore = p.await_restore;
   options.mover.page_bytes = p.move_page_bytes;
@@ -343,11 +368,14 @@ absl::Status SimServer::StartHost(std::vector<server::HostedReplica> replicas) {
   options.snapshot.trailing_entries = p.trailing_entries;
   options.snapshot.min_gap_ms = p.has(Fault::kSnapshots) ? 100 : 2'000;
   if (space().limited()) options.snapshot.log_bytes = kTightReserveBytes / 16;
-  if (p.has(Fault::kCatchUp)) {
+  if (p.is_timed(Fault::kCatchUp)) {
     options.snapshot.log_bytes = kCatchUpLogBytes;
     options.raft.max_append_bytes = kCatchUpWindowBytes / 4;
     options.raft.max_inflight_bytes = kCatchUpWindowBytes;
+  } else if (p.has(Fault::kCatchUp)) {
+    options.snapshot.log_bytes = 64 * (p.value_bytes + uint64_t{64});
   }
+  if (p.has(Fault::kTinyLimits)) ShrinkLimits(&random_, &options);
   if (p.leases) {
     options.raft.lease_nanos =
         raft::LeaseNanos(options.raft.election_timeout_ticks, kTickNanos);

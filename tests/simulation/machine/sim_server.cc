@@ -44,12 +44,13 @@ SimServer::SimServer(World* world, int index, kv::Address address, bool later)
       index_(index),
       address_(std::move(address)),
       later_(later),
+      random_(world->SeedOf(absl::StrCat("server ", index))),
       clock_(&world->queue()),
       upgraded_(!world->profile().has(Fault::kOldFormat)),
       old_(world->profile().old_server == index),
-      disk_(std::make_unique<Disk>(this, world->random().Next())) {
+      disk_(std::make_unique<Disk>(this, random_.Next())) {
   if (world->profile().has(Fault::kClockRate)) {
-    clock_.SetRate(world->random().Between(900, 1100));
+    clock_.SetRate(random_.Between(900, 1100));
   }
   WatchDisk();
 }
@@ -75,7 +76,7 @@ void SimServer::WatchDisk() {
     if (!syncs || !sync_fails_ || fault.error != 0) return fault;
     sync_fails_ = false;
     fault.kind = wal::DiskFault::kSyncFails;
-    fault.survives = [this] { return world_->random().Chance(1, 2); };
+    fault.survives = [this] { return random_.Chance(1, 2); };
     return fault;
   });
 }
@@ -134,8 +135,7 @@ void SimServer::Run(uint64_t life, Task task, bool of_client) {
 
 void SimServer::FinishStep() {
   if (doomed_) {
-    Crash(doom_power_loss_,
-          world_->random().Between(200, 3'000) * kMillisecond);
+    Crash(doom_power_loss_, random_.Between(200, 3'000) * kMillisecond);
     return;
   }
   if (!running()) return;
@@ -143,7 +143,9 @@ void SimServer::FinishStep() {
   Look();
   Send();
   disk_->seen.TakeLoopNanos();  // the checks take no time
-  if (waited > 0) Pause(waited);
+  if (waited == 0) return;
+  world_->meetings().Note(Meetings::Strain::kColdKeys);
+  Pause(waited);
 }
 
 void SimServer::Look() {
@@ -242,16 +244,15 @@ void SimServer::Start(bool join) {
   disk_->files.FailAt(0);
   sync_fails_ = false;
   if (!upgraded_ && disk_->directory.initialized()) {
-    upgraded_ = world_->calm() || world_->random().Chance(1, 2);
+    upgraded_ = world_->calm() || random_.Chance(1, 2);
     if (upgraded_) Note("upgraded");
   }
   Note("start");
   if (!world_->calm() && world_->profile().has(Fault::kSyncFailure) &&
-      world_->random().Chance(1, 10)) {
+      random_.Chance(1, 10)) {
     FailWrite();
   }
-  After(world_->random().Between(20, 300) * kMillisecond,
-        [this] { BeginStart(); });
+  After(random_.Between(20, 300) * kMillisecond, [this] { BeginStart(); });
 }
 
 void SimServer::StartAfter(uint64_t down) {
@@ -292,25 +293,24 @@ void SimServer::Crash(bool power_loss, uint64_t down) {
   if (state_ == State::kDown) return;
   Note(power_loss ? "power loss" : "crash");
   ++world_->result().crashes;
-  sim::SimRandom& random = world_->random();
   if (process_ != nullptr && process_->log != nullptr && !doomed_ &&
-      random.Chance(1, 2)) {
-    disk_->files.CrashAt(disk_->files.operations() + random.Between(1, 4));
+      random_.Chance(1, 2)) {
+    disk_->files.CrashAt(disk_->files.operations() + random_.Between(1, 4));
     disk_->under_way = process_->log->WriteInVain();
   }
   EndProcess();
   disk_->store.Crash();
-  const uint64_t survives = random.Below(5) * 25;  // percent
+  const uint64_t survives = random_.Below(5) * 25;  // percent
   if (power_loss) {
     // Of a sector, too, only the beginning may get there; but the header of a
     // segment, which is shorter, arrives as a whole
     // (docs/internals/wal_format.md).
     constexpr uint64_t kLeast = 64;
-    const bool torn = random.Chance(1, 2);
+    const bool torn = random_.Chance(1, 2);
     disk_->files.PowerLoss(
-        [&] { return random.Below(100) < survives; },
+        [&] { return random_.Below(100) < survives; },
         [&] {
-          return torn ? kLeast + random.Below(2 * wal::kSectorBytes)
+          return torn ? kLeast + random_.Below(2 * wal::kSectorBytes)
                       : ~uint64_t{0};
         });
   } else {
@@ -378,7 +378,7 @@ void SimServer::Resume() {
   std::vector<Deferred> deferred;
   deferred.swap(deferred_);
   // What waits on different connections is read in any order.
-  if (world_->random().Chance(1, 2)) {
+  if (random_.Chance(1, 2)) {
     std::stable_partition(deferred.begin(), deferred.end(),
                           [](const Deferred& d) { return d.of_client; });
   }
@@ -391,7 +391,7 @@ void SimServer::Wipe() {
   EndProcess();
   // Acknowledgements of it may be on their way.
   world_->checks().OnDiskLost(id(), disk_->durable);
-  disk_ = std::make_unique<Disk>(this, world_->random().Next());
+  disk_ = std::make_unique<Disk>(this, random_.Next());
   if (world_->calm() && space().limited()) space().EnlargeTo(uint64_t{1} << 40);
   suspect_ = gone_ = full_ = sync_fails_ = old_ = false;
   unreadable_until_ = 0;
@@ -401,8 +401,8 @@ void SimServer::Wipe() {
 void SimServer::TakeDiskOut() {
   Note("disk taken out");
   world_->checks().OnDiskLost(id(), disk_->durable);
-  taken_out_ = std::exchange(
-      disk_, std::make_unique<Disk>(this, world_->random().Next()));
+  taken_out_ =
+      std::exchange(disk_, std::make_unique<Disk>(this, random_.Next()));
 }
 
 void SimServer::PutDiskIn() {
@@ -416,8 +416,8 @@ void SimServer::PutDiskIn() {
 void SimServer::DieInWrite(uint64_t steps) {
   if (!running()) return;
   Note("to die in a write", steps);
-  if (world_->random().Chance(1, 3)) {
-    disk_->store.DieAt(1 + steps / 4, world_->random().Chance(1, 2),
+  if (random_.Chance(1, 3)) {
+    disk_->store.DieAt(1 + steps / 4, random_.Chance(1, 2),
                        [this] { Doom(true); });
   } else {
     disk_->files.CrashAt(disk_->files.operations() + steps);
@@ -428,12 +428,11 @@ void SimServer::FailWrite() {
   if (state_ == State::kDown) return;
   Note("to fail in a write");
   injected_ = true;
-  if (world_->random().Chance(1, 2)) {
+  if (random_.Chance(1, 2)) {
     sync_fails_ = true;
     return;
   }
-  disk_->files.FailAt(disk_->files.operations() +
-                      world_->random().Between(1, 3));
+  disk_->files.FailAt(disk_->files.operations() + random_.Between(1, 3));
 }
 
 void SimServer::FailReads(uint64_t nanos) {
@@ -459,7 +458,7 @@ void SimServer::FillDisk(uint64_t nanos, bool really) {
   full_ = true;
   if (really) {
     disk_->files.SetCapacity(1,
-                             /*copy_on_write=*/world_->random().Chance(1, 2));
+                             /*copy_on_write=*/random_.Chance(1, 2));
   }
   world_->queue().Add(world_->now() + nanos, [this, disk = disk_.get()] {
     if (disk != disk_.get()) return;
@@ -473,21 +472,21 @@ void SimServer::FlushStore() {
 }
 
 bool SimServer::FlipBit() {
-  if (!world::FlipBit(&disk_->files, &world_->random())) return false;
+  if (!world::FlipBit(&disk_->files, &random_)) return false;
   suspect_ = true;
   Note("bit flipped");
   return true;
 }
 
 bool SimServer::MisdirectWrite() {
-  if (!Misdirect(&disk_->files, &world_->random())) return false;
+  if (!Misdirect(&disk_->files, &random_)) return false;
   suspect_ = true;
   Note("write misdirected");
   return true;
 }
 
 bool SimServer::DamageStore(bool silent) {
-  if (!disk_->seen.Damage(&world_->random(), silent)) return false;
+  if (!disk_->seen.Damage(&random_, silent)) return false;
   Note("store damaged", silent ? 1 : 0);
   return true;
 }
@@ -535,7 +534,7 @@ void SimServer::EndFaults() {
 }
 
 uint64_t SimServer::WriteNanos() {
-  const uint64_t nanos = world_->random().Between(200, 3'000) * kMicrosecond;
+  const uint64_t nanos = random_.Between(200, 3'000) * kMicrosecond;
   const uint64_t stalled =
       stalled_until_ > world_->now() ? stalled_until_ - world_->now() : 0;
   return std::max(nanos + (world_->calm() ? 0 : slow_sync_nanos_), stalled);

@@ -185,7 +185,7 @@ class SimServer {
   bool PutCopyBack();  // while it is down; false: there is none
   // No fault: a store may write out what it holds at any time.
   void FlushStore();
-  void DropCaches() { disk_->seen.DropCaches(); }
+  void DropCaches(absl::string_view mark) { disk_->seen.DropCaches(mark); }
   void EndFaults();
 
   // ---- steps ----
@@ -283,6 +283,7 @@ class SimServer {
   const int index_;
   kv::Address address_;
   const bool later_;
+  sim::SimRandom random_;
   SimClock clock_;
   bool upgraded_;  // writes the newest format
   bool old_;       // of the previous release, until it gets a new disk

@@ -61,7 +61,7 @@ void SimServer::BeginStart() {
   SimStart::Parts parts;
   parts.directory = &directory();
   parts.clock = &clock_;
-  parts.seed = world_->random().Next();
+  parts.seed = random_.Next();
   parts.after = std::bind_front(&SimServer::After, this);
   parts.inquire = [this](const kv::Address& to, const kv::Address& own,
                          auto reply) {

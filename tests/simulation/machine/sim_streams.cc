@@ -3,7 +3,6 @@
 #include <utility>
 #include <vector>
 
-#include "tests/simulation/faults/world_catch_up.h"
 #include "tests/simulation/machine/sim_net.h"
 #include "tests/simulation/machine/sim_server.h"
 #include "tests/simulation/workloads/world_applications.h"
@@ -17,7 +16,7 @@ constexpr uint64_t kStreamBrokenAfter = 2 * kSecond;
 }  // namespace
 
 SnapshotStreams::SnapshotStreams(World* world)
-    : world_(world), random_(world->random().Next()) {}
+    : world_(world), random_(world->SeedOf("streams")) {}
 
 SnapshotStreams::Stream* SnapshotStreams::Find(uint64_t number) {
   const auto it = streams_.find(number);
@@ -144,8 +143,10 @@ void SnapshotStreams::AskForNext(uint64_t number) {
   auto ask = [this, number] {
     Hop(number, true, 0, [this, number] { SendNext(number); });
   };
-  if (!world_->profile().has(Fault::kCatchUp)) return ask();
-  world_->servers()[Find(number)->to]->After(kCatchUpChunkNanos, ask);
+  SimServer* const receiver = world_->servers()[Find(number)->to].get();
+  if (receiver != slow_receiver_) return ask();
+  world_->meetings().Note(Meetings::Strain::kCatchUp);
+  receiver->After(1500 * kMillisecond, ask);
 }
 
 void SnapshotStreams::Receive(uint64_t number, std::string chunk) {

@@ -28,6 +28,8 @@ class SnapshotStreams {
   void Cancel(const server::SnapshotSink* sink);
   // Its streams are gone; those who read from it are told some time later.
   void ServerDown(int server);
+  // From now on, only this server takes 1.5 s for each chunk; null: none does.
+  void SlowDown(const SimServer* receiver) { slow_receiver_ = receiver; }
 
  private:
   struct Stream {
@@ -56,6 +58,7 @@ class SnapshotStreams {
   sim::SimRandom random_;
   std::map<uint64_t, Stream> streams_;
   uint64_t opened_ = 0;
+  const SimServer* slow_receiver_ = nullptr;
 };
 
 }  // namespace kv739::world

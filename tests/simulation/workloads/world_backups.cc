@@ -45,7 +45,7 @@ backup::MergeLimits DrawMergeLimits(sim::SimRandom* random) {
 Backups::Backups(World* world, uint64_t seed)
     : world_(world),
       random_(seed),
-      access_random_(~seed),
+      access_random_(world->SeedOf("tokens")),
       prefix_(DrawPrefix(*world, &random_)),
       key_(DrawEncryptionKey(*world, &random_)),
       checks_(world, &files_, key_),
@@ -56,6 +56,7 @@ Backups::Backups(World* world, uint64_t seed)
           }),
       storage_(world, &program_, &files_, random_.Next(),
                [this](const std::string& name) {
+                 world_->meetings().Note(Meetings::Event::kBackup);
                  checks_.OnFileChanged(name, program_.WallMillis() - kept_ms_);
                  if (restores_.inheriting() && checks_.points_made() > 0) {
                    Fail("P22 a cluster that is not restored yet has a point");

@@ -38,7 +38,7 @@ class ColdKeyUsers : public Workload {
   }
 
   void DropCaches() {
-    for (const auto& server : world_->servers()) server->DropCaches();
+    for (const auto& server : world_->servers()) server->DropCaches(kColdMark);
   }
 
   kv::Transaction DrawTransaction() {

@@ -1,5 +1,6 @@
 // Transactions on many keys that are only on the disk, and the expiry of such
-// keys, in a world that has no other faults. See sim_cold_store.h.
+// keys, in the mixes of TimedKinds(); world_strains.h has the others. See
+// sim_cold_store.h.
 //
 //   P48 these transactions succeed, a single group keeps its leader, and
 //       another client's puts and gets wait at most half a second

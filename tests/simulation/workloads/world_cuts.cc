@@ -214,8 +214,11 @@ void Cuts::SendRound(kv::Request request, const kv::CutRound& round,
 // Sends a write, which the leader must answer or propose in time.
 void Cuts::CheckPauseEnds(raft::GroupId group) {
   SimServer* const leader = world_->LeaderOf(group);
-  if (leader == nullptr || world_->profile().has(Fault::kStall) ||
-      world_->profile().has(Fault::kSlowSyncs) || random_.Chance(1, 2)) {
+  // A write that waits for a slow disk would look like one that is paused.
+  const Kinds slow_disks =
+      KindsOf({Fault::kStall, Fault::kSlowSyncs, Fault::kSickServer});
+  if (leader == nullptr || (world_->profile().faults & slow_disks).any() ||
+      random_.Chance(1, 2)) {
     return;
   }
   // A deposed leader may have paused. Its successor holds all writes while it

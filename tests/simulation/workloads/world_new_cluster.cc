@@ -18,14 +18,21 @@ bool HasOtherShape(const Profile& a, const Profile& b) {
 
 Options OfOtherShape(World* earlier, Options options) {
   options.earlier = earlier;
-  options.with.set(static_cast<size_t>(Fault::kBackups));
-  sim::SimRandom random(~options.seed);
+  using enum Fault;
+  // These write keys that a restore would replace without their knowledge, or
+  // they need the cluster to be the first one.
+  const Kinds excluded =
+      KindsOf({kRedis, kLocks, kRangeDeletes, kQueues, kViews, kBatches,
+               kRanges, kLimits, kTightDisks, kCatchUp, kOverload, kOutages,
+               kAddresses, kStandby, kDemotions});
+  options.with = (options.with & ~excluded) | KindsOf({kBackups});
+  options.without |= excluded;
+  sim::SimRandom random = DeriveRandom(options.seed, "later world");
   Profile profile;
   do {
     options.seed = random.Next();
     profile = DrawProfile(options);
-  } while (!profile.has(Fault::kBackups) ||
-           !HasOtherShape(profile, earlier->profile()));
+  } while (!HasOtherShape(profile, earlier->profile()));
   return options;
 }
 

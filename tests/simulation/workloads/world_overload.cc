@@ -76,13 +76,7 @@ class Overload : public Workload {
   }
 
   void Limit(uint64_t bytes_per_s) {
-    const auto servers = static_cast<int>(world_->servers().size());
-    for (int from = 0; from < servers; ++from) {
-      for (int to = 0; to < servers; ++to) {
-        if (from != to)
-          world_->net().Limit(from, to, bytes_per_s, 60 * kSecond);
-      }
-    }
+    world_->net().LimitAll(bytes_per_s, 60 * kSecond);
   }
 
   void Offer() {

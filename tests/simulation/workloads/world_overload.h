@@ -1,6 +1,6 @@
-// Clients write at a fixed rate over narrow links, in a world that has no other
-// faults. The rate is either above the capacity, or below it with a short stall
-// of all links.
+// Clients write at a fixed rate over narrow links, in the mixes of
+// TimedKinds(); world_strains.h has the others. The rate is either above the
+// capacity, or below it with a short stall of all links.
 //
 //   P53 under overload, 90 % of the capacity succeeds, under 1 % of the writes
 //       have an unknown outcome, the leader reports its link as the limit, and

@@ -346,7 +346,7 @@ void Ranges::ReadPages(const kv::Request& request, bool repeats) {
   const kv::ScanRequest& asked = *request.scan;
   const std::string prefix(asked.range_prefix());
   // The model knows only the applications' keys.
-  if (world_->profile().has(Fault::kKeyIndex) &&
+  if (!world_->profile().has(Fault::kNoKeyIndex) &&
       absl::StartsWith(prefix, kApplicationPrefix) && random_.Chance(1, 2)) {
     CountPages(asked, request.stale);
     ScanPages({.prefix = prefix, .max_keys = random_.Chance(1, 2) ? 0U : 3U},
