@@ -66,13 +66,14 @@ void HeavyWriter::Tick() {
     if (now - began_at_ > kMostNanosAfterFaults) {
       return world_->checks().Fail(absl::StrCat("P15 ", Unfinished()));
     }
-    Write(owner);
     // Rejected while the slot is in a move; repeats one that was aborted.
     if (now - requested_at_ >= kSecond / 2) {
       requested_at_ = now;
       world_->journal().Note("operator moves", slot_, 1, to->id.value());
       ProposeChange(world_, kv::StartMove{{slot_}, to->id});
     }
+    // After the request, which would always find a tiny queue full.
+    Write(owner);
   }
   world_->queue().Add(now + kRoundNanos, [this] { Tick(); });
 }
