@@ -8,7 +8,7 @@ readonly DEEP_PARTS=(planted seeds probes asan tsan fuzz production coverage lin
 readonly DEEP_BACKGROUND='^(seeds|probes|lint|no-unity) '
 # These have tests that need both cores. Even a job of the lowest priority slows them too much.
 readonly DEEP_ALONE='^(production|long|systems) '
-readonly DEEP_SEEDS=10000 DEEP_PROBE_SEEDS=1000 DEEP_SEEDS_PER_PIECE=250 DEEP_FUZZ_SECONDS=60
+readonly DEEP_SEEDS=10000 DEEP_PROBE_SEEDS=3000 DEEP_SEEDS_PER_PIECE=250 DEEP_FUZZ_SECONDS=60
 
 # A hash of the working tree, with uncommitted and new files.
 source_id() (
