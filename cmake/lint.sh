@@ -29,7 +29,7 @@ tidy_files() {
 lint_go() (
   export GOWORK=$STATE/go/go.work GOCACHE=$STATE/go/cache GOPROXY=off GOTOOLCHAIN=local
   export GOFLAGS='-race -gcflags=all=-dwarf=false' GOGC=400  # as in go_client.py, to share what is compiled
-  ! gofmt -d "$@" | grep '' && cd client/go && go vet ./... && staticcheck ./...
+  [[ -z $(gofmt -d "$@" 2>&1 | tee -a /dev/stderr) ]] && cd client/go && go vet ./... && staticcheck ./...
 )
 
 command_tidy() {
@@ -81,12 +81,12 @@ command_lint() {
   say "nothing found in ${#scripts[@]} shell, ${#python[@]} Python, ${#go[@]} Go and ${#javascript[@]} JavaScript files"
   [[ $* != --quick ]] || return 0
   baseline=$(lint_baseline)
-  if [[ $* == --all ]] || ! git diff --quiet "$baseline" -- .clang-tidy; then
+  if [[ $* == --all ]] || ! git diff --quiet "$baseline" -- {.,tests}/.clang-tidy; then
     tidy_files "${cpp[@]}"
     return
   fi
-  # A file in which only comments have changed does not count.
-  mapfile -t cpp < <(git diff --unified=0 --no-renames --ignore-matching-lines='^ *//' "$baseline" -- "${cpp[@]}" |
-    sed -n 's|^+++ b/||p')
+  # A file in which only comments have changed does not count, unless they may be NOLINT.
+  mapfile -t cpp < <(git diff --unified=0 --no-renames --no-color --no-ext-diff --dst-prefix=b/ \
+    --ignore-matching-lines='^ *//($| [^N])' "$baseline" -- "${cpp[@]}" | sed -n 's|^+++ b/||p')
   ((${#cpp[@]} == 0)) || tidy_files --remember "${cpp[@]}"
 }

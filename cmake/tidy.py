@@ -81,7 +81,8 @@ def check(unit: Unit, files: list[str]) -> bool:
 
 def mark_of(file: str) -> Path:
     """This path exists once the file's text has passed today's checks, in any checkout."""
-    text = (ROOT / ".clang-tidy").read_bytes() + (ROOT / file).read_bytes()
+    text = b"".join((ROOT / name).read_bytes()
+                    for name in (".clang-tidy", "tests/.clang-tidy", file))
     return PASSED / hashlib.sha256(text).hexdigest()
 
 

@@ -50,16 +50,15 @@ class ReflectionService final : public grpc::Service {
 
   grpc::Status Serve(const grpc::ServerContext& context, Call* call) const {
     Callers callers = callers_;
-    while (true) {
-      // This comes before the read, so that a stranger holds no thread.
-      if (const absl::Status status = Admit(context, &callers); !status.ok()) {
-        callers.NoteRefused(context, "ServerReflection", status);
-        return ToGrpcStatus(status);
-      }
+    // The first check comes before a read, so that a stranger holds no thread.
+    absl::Status admitted = Admit(context, &callers);
+    while (admitted.ok()) {
       Response response;
       Request& request = *response.mutable_original_request();
       BoundedRequest bounded{.message = &request, .max_bytes = kMaxBytes};
       if (!call->Read(&bounded)) return ToGrpcStatus(bounded.status);
+      admitted = Admit(context, &callers);
+      if (!admitted.ok()) break;
       response.set_valid_host(request.host());
       if (const absl::Status status = Answer(request, &response);
           !status.ok()) {
@@ -69,6 +68,8 @@ class ReflectionService final : public grpc::Service {
       }
       if (!call->Write(response)) return grpc::Status::CANCELLED;
     }
+    callers.NoteRefused(context, "ServerReflection", admitted);
+    return ToGrpcStatus(admitted);
   }
 
   static absl::Status Admit(const grpc::ServerContext& context,

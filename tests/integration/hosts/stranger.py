@@ -117,7 +117,7 @@ def try_http(options, port, tls):
     except (OSError, http.client.HTTPException):
         return None
     paths = ["/", "/metrics", *json.loads(options.openapi.read_text())["paths"]]
-    return {path for path in paths for method in ("GET", "HEAD", "PUT", "POST", "DELETE")
+    return {path for path in paths for method in ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE")
             if status(method, re.sub(r"{.*?}", "greeting", path)) not in (400, 401, 403, 404, 405)}
 
 
