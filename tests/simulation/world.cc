@@ -446,7 +446,9 @@ void World::Calm() {
   calm_ = true;
   faults_->Stop();
   net_->EndFaults();
-  if (applications_ != nullptr) applications_->BeginCalm();
+  // A group may have no leader until its servers have reached their addresses.
+  const bool relocates = profile_.has(Fault::kAddresses);
+  if (applications_ != nullptr && !relocates) applications_->BeginCalm();
   BurySome();
   for (const auto& server : servers_) {
     server->EndFaults();
@@ -459,6 +461,7 @@ void World::Calm() {
       return workload->Fail(what + DescribeReplicas());
     }
   }
+  if (applications_ != nullptr && relocates) applications_->BeginCalm();
   if (!RunUntilTrue(kRecoveryNanos + 10 * kElectionNanos,
                     [this] { return AllLed(); })) {
     return checks_.Fail(
