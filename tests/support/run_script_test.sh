@@ -55,12 +55,12 @@ FAILS='planted --tenth 3' check 1 11 'planted +FAILED, 9 of 10.*tsan +passed' de
 check 0 1 'planted +passed, 10 of 10' deep planted tsan
 check 1 0 'long +not run' deep --table
 KV739_NO_INSTALL=1 SKIPS=1 check 1 1 'slow_test was skipped.*long +not run' deep long
-check 1 4 'never reached: rare path' deep probes
+check 1 12 'never reached: rare path' deep probes
 
 echo changed >source
 check 0 0 'tsan +passed' deep --keep tsan
 check 0 1 'planted +not run.*tsan +passed' deep tsan
-RARE=1 check 0 4 'seeds +incomplete, 4 of 40.*probes +passed' deep probes
+RARE=1 check 0 12 'seeds +incomplete, 12 of 40.*probes +passed' deep probes
 EDITS='planted --tenth 1' check 1 2 'sources have changed \(source\).*incomplete, 1 of 10' deep planted
 echo again >source
 FAILS='build no-unity' check 1 3 'tsan +passed.*lint +passed.*no-unity +FAILED' deep no-unity lint tsan
